@@ -105,8 +105,15 @@ def wrong_files() -> list[str]:
     return wrong
 
 
+def compiled_paths() -> list[str]:
+    """All clones share their compiled tests, so a test may run when the clone that compiled it is gone."""
+    command = ["git", "grep", "--untracked", "-lF", 'env!("CARGO_MANIFEST_', "--", "*.rs"]
+    found = subprocess.run(command, capture_output=True, text=True).stdout.splitlines()
+    return [f"{path} compiles the path of this clone into a program; use a path relative to the crate" for path in found]
+
+
 def main() -> int:
-    wrong = wrong_dependencies() + wrong_files()
+    wrong = wrong_dependencies() + wrong_files() + compiled_paths()
     for it in wrong:
         print(f"boundaries: {it}", file=sys.stderr)
     return 1 if wrong else 0

@@ -162,8 +162,8 @@ mod tests {
 
     #[test]
     fn a_disk_can_have_larger_blocks() {
-        // On the disk of the build: the one for temporary files may be in memory.
-        let file = tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).expect("a file");
+        // On the disk of the sources: the one for temporary files may be in memory.
+        let file = tempfile::tempfile_in(".").expect("a file");
         use_direct_io(&file);
         write_blocks(&file, &[7; 100], 3).expect("written");
         assert_eq!(file.metadata().expect("metadata").len(), 103);

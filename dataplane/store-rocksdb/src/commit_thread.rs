@@ -228,7 +228,7 @@ impl Committer {
             }
         }
         let frame = self.log.append(frame)?;
-        self.index.apply(&frame, &OpenSegments::default())
+        self.apply(&frame)
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
@@ -275,8 +275,12 @@ impl Committer {
             self.sync()?;
         }
         failpoints::pass(failpoints::COMMIT_BEFORE_INDEX)?;
-        // The log has the frame, so it cannot be refused any more.
-        while let Err(error) = self.index.apply(&frame, &OpenSegments::default()) {
+        self.apply(&frame)
+    }
+
+    /// Updates the index. The log has the frame, so it cannot be refused any more.
+    fn apply(&mut self, frame: &Frame) -> Result<(), StoreError> {
+        while let Err(error) = self.index.apply(frame, &OpenSegments::default()) {
             if !error.is_retryable() || self.queue.is_closed() {
                 return Err(error);
             }

@@ -46,6 +46,21 @@ pub(crate) fn read_error(
     }
 }
 
+/// The value under `key` cannot be read.
+pub(crate) fn damaged_value(family: Family, key: &[u8], detail: &str) -> StoreError {
+    let is_entry = family == Family::Log;
+    StoreError::Corrupt {
+        doing: if is_entry {
+            "read a log entry"
+        } else {
+            "read a value"
+        },
+        family,
+        entry: LogKey::decode(key).ok().filter(|_| is_entry),
+        detail: detail.into(),
+    }
+}
+
 /// Converts an `error` of the operating system. `doing` names the failed operation.
 pub(crate) fn io_error(doing: &'static str, error: &io::Error) -> StoreError {
     let fault = match error.kind() {

@@ -5,17 +5,16 @@
 //!
 //! ```text
 //! log        segment u64 ‖ offset u32 ‖ length u32 ‖ checksum u32 ‖ header of the entry, if it is large
-//! default    "position": segment u64 ‖ offset u32
-//!            "ranges": the first and the last entry of each shard
+//! default    "end": segment u64 ‖ offset u32, the end of the last frame
+//!            "position": the same when the store last started a flush. RocksDB also flushes by itself, after a full disk
+//!            "ranges": the first and the last entry of each shard at "position"
 //!            number of a full segment u64: which entries it has
 //! ```
 
-use std::io;
 use std::sync::Arc;
 
 use anabranch_store::entry::HEADER_LEN;
 use anabranch_store::{Family, KeyRange, StoreError};
-use bytes::Bytes;
 use rocksdb::WriteBatch;
 
 use crate::fault::io_error;
@@ -23,8 +22,9 @@ use crate::open::Database;
 use crate::segments::contents::{Contents, Remains, ShardRanges};
 use crate::segments::files::{OpenSegments, SegmentFiles};
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer, u32_at, u64_at};
-use crate::segments::reader::{damage, read_tail};
+use crate::segments::reader::{damage, read_tail, read_value};
 
+const END: &[u8] = b"end";
 const POSITION: &[u8] = b"position";
 const RANGES: &[u8] = b"ranges";
 
@@ -45,8 +45,8 @@ pub(crate) struct Deleted {
 pub(crate) struct Index {
     pub(crate) database: Arc<Database>,
     pub(crate) contents: Contents,
-    /// The segment of the last frame.
-    segment: u64,
+    /// The end of the last frame.
+    end: LogPosition,
     /// What RocksDB has in memory.
     pub(crate) unflushed_bytes: u64,
 }
@@ -60,13 +60,13 @@ impl Index {
     ) -> Result<(Self, LogPosition, u32), StoreError> {
         let flushed = position(&database)?;
         let tail = read_tail(segments, directory, flushed.segment)?;
-        if tail.end < flushed {
+        if tail.end < flushed.max(stored_position(&database, END)?) {
             return Err(damage(tail.end));
         }
         let mut index = Self {
-            contents: contents(&database)?,
+            contents: contents(&database, flushed.segment)?,
             database,
-            segment: flushed.segment,
+            end: flushed,
             unflushed_bytes: 0,
         };
         let is_flushed = |frame: &Frame| frame.placement.position < flushed;
@@ -97,7 +97,7 @@ impl Index {
         let batch = self.batch(frame, segments)?;
         let bytes = batch.size_in_bytes() as u64;
         self.database.write(batch)?;
-        self.segment = frame.placement.position.segment;
+        self.end = frame.end();
         self.unflushed_bytes += bytes;
         count_entries(frame, &mut self.contents);
         Ok(())
@@ -105,14 +105,12 @@ impl Index {
 
     fn batch(&self, frame: &Frame, segments: &OpenSegments) -> Result<WriteBatch, StoreError> {
         let mut batch = WriteBatch::default();
-        if frame.placement.position.segment != self.segment {
-            let runs = self.contents.encode(self.segment);
-            batch.put(self.segment.to_be_bytes(), runs);
+        if frame.placement.position.segment != self.end.segment {
+            let runs = self.contents.encode(self.end.segment);
+            batch.put(self.end.segment.to_be_bytes(), runs);
         }
         add_operations(&mut batch, &self.database, frame, segments, &Family::ALL)?;
-        let end = frame.end();
-        let position = [&end.segment.to_be_bytes()[..], &end.offset.to_be_bytes()];
-        batch.put(POSITION, position.concat());
+        batch.put(END, encode_position(frame.end()));
         Ok(batch)
     }
 
@@ -124,13 +122,15 @@ impl Index {
     }
 
     fn unused(&self, segments: &OpenSegments) -> impl Iterator<Item = u64> {
-        let full = segments.range(..self.segment).map(|(number, _)| *number);
+        let full = segments
+            .range(..self.end.segment)
+            .map(|(number, _)| *number);
         full.filter(|number| !self.contents.is_used(*number))
     }
 
     /// Whether a flush would release much.
     pub(crate) fn has_much_garbage(&self, segments: &OpenSegments) -> bool {
-        self.unused(segments).next().is_some() || self.contents.has_much_garbage(self.segment)
+        self.unused(segments).next().is_some() || self.contents.has_much_garbage(self.end.segment)
     }
 
     /// Starts to write everything in memory to tables. The log must be synced. Returns what nothing needs when this is done.
@@ -140,17 +140,16 @@ impl Index {
         with_sparse: bool,
     ) -> Result<Deleted, StoreError> {
         let unused: Vec<u64> = self.unused(segments).collect();
-        let mut batch = WriteBatch::default();
+        let mut batch = self.checkpoint();
         for number in &unused {
             self.contents.forget(*number);
             batch.delete(number.to_be_bytes());
         }
-        batch.put(RANGES, self.contents.ranges().encode());
         self.database.write(batch)?;
         self.database.start_flush()?;
         self.unflushed_bytes = 0;
         let sparse = if with_sparse {
-            self.contents.sparse(self.segment)
+            self.contents.sparse(self.end.segment)
         } else {
             Vec::new()
         };
@@ -159,10 +158,16 @@ impl Index {
 
     /// Writes everything in memory to tables, so that the next start has no log to replay.
     pub(crate) fn flush(&self) -> Result<(), StoreError> {
-        let mut batch = WriteBatch::default();
-        batch.put(RANGES, self.contents.ranges().encode());
-        self.database.write(batch)?;
+        self.database.write(self.checkpoint())?;
         self.database.flush()
+    }
+
+    /// What a start needs to replay the log from here on.
+    fn checkpoint(&self) -> WriteBatch {
+        let mut batch = WriteBatch::default();
+        batch.put(POSITION, encode_position(self.end));
+        batch.put(RANGES, self.contents.ranges().encode());
+        batch
     }
 }
 
@@ -175,18 +180,20 @@ pub(crate) fn add_operations(
     families: &[Family],
 ) -> Result<(), StoreError> {
     let mut in_memory = frame.values.iter();
-    let mut start_of = |value: ValuePointer, len: usize| -> io::Result<Bytes> {
-        match in_memory.next() {
-            Some(value) => Ok(value.slice(..len)),
-            None => SegmentFiles::read(segments, value.position, len),
-        }
-    };
     let operations = frame.operations();
     for operation in operations.filter(|operation| families.contains(&operation.family())) {
         match operation {
             StoredOperation::Put { family, key, value } => {
-                let start = start_of(value, inline_bytes(family, value.len));
-                let start = start.map_err(|error| io_error("read the log", &error))?;
+                let len = inline_bytes(family, value.len);
+                let start = match in_memory.next() {
+                    Some(value) => value.slice(..len),
+                    // A log entry is verified when it is read, and its header has a checksum of its own.
+                    None if family == Family::Log => {
+                        SegmentFiles::read(segments, value.position, len)
+                            .map_err(|error| io_error("read the log", &error))?
+                    }
+                    None => read_value(segments, family, key, value)?,
+                };
                 let column = database.family(family);
                 if family == Family::Log {
                     batch.put_cf(column, key, encode_pointer(value, &start));
@@ -241,10 +248,24 @@ fn inline_bytes(family: Family, len: u32) -> usize {
     }
 }
 
+fn encode_position(position: LogPosition) -> [u8; POSITION_BYTES] {
+    let mut bytes = [0; POSITION_BYTES];
+    bytes[..8].copy_from_slice(&position.segment.to_be_bytes());
+    bytes[8..].copy_from_slice(&position.offset.to_be_bytes());
+    bytes
+}
+
+fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
+    let bytes = bytes.first_chunk::<POSITION_BYTES>()?;
+    Some(LogPosition {
+        segment: u64_at(bytes, 0),
+        offset: u32_at(bytes, 8),
+    })
+}
+
 fn encode_pointer(value: ValuePointer, start: &[u8]) -> Vec<u8> {
     [
-        &value.position.segment.to_be_bytes()[..],
-        &value.position.offset.to_be_bytes(),
+        &encode_position(value.position)[..],
         &value.len.to_be_bytes(),
         &value.checksum.to_be_bytes(),
         start,
@@ -256,10 +277,7 @@ fn encode_pointer(value: ValuePointer, start: &[u8]) -> Vec<u8> {
 pub(crate) fn decode_pointer(stored: &[u8]) -> Option<(ValuePointer, &[u8])> {
     let (pointer, header) = stored.split_first_chunk::<POINTER_BYTES>()?;
     let pointer = ValuePointer {
-        position: LogPosition {
-            segment: u64_at(pointer, 0),
-            offset: u32_at(pointer, 8),
-        },
+        position: decode_position(pointer)?,
         len: u32_at(pointer, 12),
         checksum: u32_at(pointer, 16),
     };
@@ -268,14 +286,12 @@ pub(crate) fn decode_pointer(stored: &[u8]) -> Option<(ValuePointer, &[u8])> {
 
 /// Up to where RocksDB has everything.
 pub(crate) fn position(database: &Database) -> Result<LogPosition, StoreError> {
-    let stored = database.get_default(POSITION)?.unwrap_or_default();
-    let stored = stored.first_chunk::<POSITION_BYTES>();
-    Ok(
-        stored.map_or_else(LogPosition::default, |stored| LogPosition {
-            segment: u64_at(stored, 0),
-            offset: u32_at(stored, 8),
-        }),
-    )
+    stored_position(database, POSITION)
+}
+
+fn stored_position(database: &Database, key: &[u8]) -> Result<LogPosition, StoreError> {
+    let stored = database.get_default(key)?.unwrap_or_default();
+    Ok(decode_position(&stored).unwrap_or_default())
 }
 
 /// Which entries the shards have, as of [`position`]. `None` before the first flush.
@@ -284,16 +300,21 @@ pub(crate) fn ranges(database: &Database) -> Result<Option<ShardRanges>, StoreEr
     Ok(stored.map(|stored| ShardRanges::decode(&stored)))
 }
 
-/// Restores which entries each segment has, as of [`position`].
-fn contents(database: &Database) -> Result<Contents, StoreError> {
+/// Restores which entries each segment before `end` had when it was full.
+fn contents(database: &Database, end: u64) -> Result<Contents, StoreError> {
     let mut contents = Contents::default();
     database.scan_default(&mut |key, runs| {
         // This key has the length of a number.
         if key != POSITION
             && let Ok(number) = key.try_into().map(u64::from_be_bytes)
+            && number < end
         {
             contents.restore(number, runs);
         }
     })?;
     Ok(contents)
 }
+
+#[cfg(test)]
+#[path = "index_test.rs"]
+mod index_test;

@@ -3,15 +3,15 @@
 use std::ops::ControlFlow;
 
 use anabranch_store::entry::HEADER_LEN;
-use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, KeyRange, Order, StoreError};
 use bytes::Bytes;
 use rocksdb::ReadOptions;
 
-use crate::fault::io_error;
+use crate::fault::damaged_value;
 use crate::index::decode_pointer;
 use crate::open::Database;
 use crate::segments::files::{OpenSegments, SegmentFiles};
+use crate::segments::reader::read_value;
 
 pub(crate) fn get(
     database: &Database,
@@ -54,28 +54,10 @@ fn value(
     if family != Family::Log {
         return Ok(Bytes::copy_from_slice(stored));
     }
-    let damaged = |detail: String| StoreError::Corrupt {
-        doing: "read a log entry",
-        family,
-        entry: LogKey::decode(key).ok(),
-        detail: detail.into(),
-    };
-    let (pointer, _) = decode_pointer(stored).ok_or_else(|| damaged("invalid index".to_owned()))?;
-    let place = || {
-        let position = pointer.position;
-        format!("segment {} at byte {}", position.segment, position.offset)
-    };
-    let bytes = SegmentFiles::read(segments, pointer.position, pointer.len as usize);
-    let bytes = bytes.map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound | std::io::ErrorKind::UnexpectedEof => {
-            damaged(format!("{}: {error}", place()))
-        }
-        _ => io_error("read a log entry", &error),
-    })?;
-    if crc32c::crc32c(&bytes) != pointer.checksum {
-        return Err(damaged(format!("wrong checksum in {}", place())));
+    match decode_pointer(stored) {
+        Some((pointer, _)) => read_value(segments, family, key, pointer),
+        None => Err(damaged_value(family, key, "invalid index")),
     }
-    Ok(bytes)
 }
 
 /// What is in a data directory.

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
 
 use anabranch_domain::ShardUid;
 use anabranch_store::keys::LogKey;
@@ -14,7 +16,7 @@ use anabranch_store::{
 use anabranch_store_rocksdb::{ReserveSize, RocksOptions, RocksStore};
 use tempfile::TempDir;
 
-use crate::support::{append, log_key, write};
+use crate::support::{append, entry, log_key, write};
 
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 100_000;
@@ -197,6 +199,57 @@ fn a_disk_filled_by_other_files_loses_nothing_and_recovers() {
     drop(store);
     let store = RocksStore::open(&disk.path, &options(0)).expect("the same store");
     assert_whole(&store, 0, end + 2);
+}
+
+/// An idle store writes an empty frame, which may need the next segment.
+#[test]
+fn a_disk_that_is_full_at_the_end_of_a_segment_recovers() {
+    let Some(disk) = Mount::small() else { return };
+    let store = RocksStore::open(&disk.path, &options(0)).expect("a new store");
+    let filler = disk.path.join("filler");
+    append(&store, 2, 0, b"keeps the first segment").expect("written");
+    let set = entry(2, 1, &vec![1; 3 << 20]);
+    let (sender, receiver) = mpsc::channel();
+    let path = filler.clone();
+    let fill = move |result| drop(sender.send((result, fs::write(path, vec![0; 64 << 20]))));
+    store.submit(set, Box::new(fill));
+    let (written, filled) = receiver.recv().expect("done is always called");
+    written.expect("enough space");
+    filled.expect_err("the disk is full");
+    // The store is idle between these two.
+    store.release().expect("nothing to release");
+    store.release().expect("nothing to release");
+    fs::remove_file(&filler).expect("ours");
+    append(&store, 1, 0, &vec![1; VALUE_BYTES]).expect("puts work again");
+}
+
+#[test]
+fn a_flush_that_found_the_disk_full_needs_no_more_than_the_reserve() {
+    let disk_bytes = RocksOptions::default().reserve_bytes_min() + 32 * MIB;
+    let size = format!("size={disk_bytes}");
+    let Some(disk) = Mount::new(&["-t", "tmpfs", "-o", &size, "tmpfs"]) else {
+        return;
+    };
+    let store = Arc::new(RocksStore::open(&disk.path, &options(0)).expect("a new store"));
+    for index in 0..30 {
+        append(&*store, 1, index, &vec![1; VALUE_BYTES]).expect("written");
+    }
+    let filler = disk.path.join("filler");
+    let zeros = vec![0; usize::try_from(disk_bytes).expect("small")];
+    fs::write(&filler, zeros).expect_err("the disk is full");
+    let (sender, trimmed) = mpsc::channel();
+    let trimming = Arc::clone(&store);
+    thread::spawn(move || {
+        trim(&trimming, 25);
+        sender.send(())
+    });
+    let waited = trimmed.recv_timeout(Duration::from_secs(1));
+    waited.expect_err("the flush has no space");
+    fs::remove_file(&filler).expect("ours");
+    let waited = trimmed.recv_timeout(Duration::from_mins(2));
+    waited.expect("the flush is repeated");
+    append(&*store, 1, 30, &vec![1; VALUE_BYTES]).expect("puts work again");
+    assert_whole(&store, 25, 31);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod full_disk;
 mod index_damage;
 mod integrity;
 mod model;
+mod power_loss;
 mod space;
 mod support;
 mod torn_log;

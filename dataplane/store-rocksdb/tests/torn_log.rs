@@ -3,19 +3,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
 use std::time::Duration;
 
 use anabranch_store::{Family, Store, StoreError, WriteSet};
 use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use tempfile::TempDir;
 
-use crate::support::{append, copy_dir, log_key};
+use crate::support::{append, copy_dir, entry, log_key, segments, write, write_and_copy};
 
 const ENTRIES: u64 = 8;
 const VALUE_BYTES: usize = 60;
-/// After this time, the log says that its last frame was synced.
-const IDLE: Duration = Duration::from_millis(200);
 
 fn options() -> RocksOptions {
     RocksOptions {
@@ -36,7 +33,8 @@ struct Crashed {
 }
 
 impl Crashed {
-    fn new(after_restart: bool, idle: Duration) -> Self {
+    /// If the store `was_idle` after the last entry, the log says that this entry was synced.
+    fn new(after_restart: bool, was_idle: bool) -> Self {
         let live = tempfile::tempdir().expect("a temporary directory");
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut store = RocksStore::open(live.path(), &options()).expect("a new store");
@@ -44,11 +42,20 @@ impl Crashed {
             drop(store);
             store = RocksStore::open(live.path(), &options()).expect("the same store");
         }
-        for index in 0..ENTRIES {
+        for index in 0..ENTRIES - 1 {
             append(&store, 1, index, &value(index)).expect("written");
         }
-        std::thread::sleep(idle);
-        copy_dir(live.path(), dir.path());
+        let last = entry(1, ENTRIES - 1, &value(ENTRIES - 1));
+        write_and_copy(&store, last, dir.path());
+        if was_idle {
+            let log = |dir| fs::read(segment(dir)).expect("the log");
+            let has_changed = (0..6_000).any(|_| {
+                std::thread::sleep(Duration::from_millis(10));
+                log(live.path()) != log(dir.path())
+            });
+            assert!(has_changed, "an idle store writes an empty frame");
+            copy_dir(live.path(), dir.path());
+        }
         let bytes = fs::read(segment(dir.path())).expect("the log");
         let value_at = |index| find(&bytes, &value(index)).expect("the entry");
         let values = (0..ENTRIES).map(value_at).collect();
@@ -89,17 +96,10 @@ fn segment(dir: &Path) -> PathBuf {
     segments(dir).remove(0)
 }
 
-fn segments(dir: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(dir.join("log")).expect("the log");
-    let mut files: Vec<_> = files.map(|file| file.expect("readable").path()).collect();
-    files.sort();
-    files
-}
-
 #[test]
 fn a_tail_torn_at_any_byte_loses_only_the_unacknowledged_entry() {
     for after_restart in [false, true] {
-        let crashed = Crashed::new(after_restart, Duration::ZERO);
+        let crashed = Crashed::new(after_restart, false);
         let [.., before, last] = crashed.values[..] else {
             panic!("several entries")
         };
@@ -146,7 +146,7 @@ fn a_missing_or_shortened_segment_is_refused() {
 
 #[test]
 fn damage_to_acknowledged_entries_is_refused_or_found_by_reads() {
-    let crashed = Crashed::new(false, IDLE);
+    let crashed = Crashed::new(false, true);
     let end = crashed.values.last().expect("several entries") + VALUE_BYTES;
     for at in (0..end).step_by(7) {
         match crashed.entries_after(|bytes| bytes[at] ^= 1_u8 << (at % 8)) {
@@ -165,10 +165,10 @@ fn a_last_write_with_missing_pages_is_removed() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let store = RocksStore::open(live.path(), &options()).expect("a new store");
     let value = |index: u8| vec![index + 1; 100_000];
-    for index in 0..3 {
+    for index in 0..2 {
         append(&store, 1, index.into(), &value(index)).expect("written");
     }
-    copy_dir(live.path(), dir.path());
+    write_and_copy(&store, entry(1, 2, &value(2)), dir.path());
     let bytes = fs::read(segment(dir.path())).expect("the log");
     let pages = |index| {
         let start = find(&bytes, &value(index)).expect("the entry");
@@ -199,7 +199,7 @@ fn a_last_write_with_missing_pages_is_removed() {
 
 #[test]
 fn a_repaired_log_accepts_new_entries() {
-    let crashed = Crashed::new(false, Duration::ZERO);
+    let crashed = Crashed::new(false, false);
     let last = *crashed.values.last().expect("several entries");
     let path = segment(crashed.dir.path());
     let mut bytes = fs::read(&path).expect("the log");
@@ -218,39 +218,24 @@ fn a_repaired_log_accepts_new_entries() {
     }
 }
 
-/// With async durability, a power loss can destroy a frame and keep those after it. They must not come back when a new frame
-/// ends where they start.
+/// RocksDB has no checksum of the log, so no read would find this damage after the replay.
 #[test]
-fn frames_after_a_torn_one_never_come_back() {
-    let live = tempfile::tempdir().expect("a temporary directory");
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let store = RocksStore::open(live.path(), &options()).expect("a new store");
-    let write_async = |store: &RocksStore, index| {
-        let (sender, receiver) = mpsc::channel();
+fn a_damaged_small_value_is_refused_and_not_replayed() {
+    for family in [Family::Raft, Family::Catalog] {
+        let live = tempfile::tempdir().expect("a temporary directory");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let store = RocksStore::open(live.path(), &options()).expect("a new store");
         let mut set = WriteSet::new();
-        set.put(Family::Log, log_key(1, index), value(index));
-        set.allow_async_durability();
-        store.submit(set, Box::new(move |done| drop(sender.send(done))));
-        receiver.recv().expect("called").expect("written");
-    };
-    (0..4).for_each(|index| write_async(&store, index));
-    copy_dir(live.path(), dir.path());
-    let path = segment(dir.path());
-    let mut bytes = fs::read(&path).expect("the log");
-    let first = find(&bytes, &value(0)).expect("the entry");
-    bytes[first] ^= 1;
-    fs::write(&path, bytes).expect("written");
-    for round in 0..4 {
-        let copy = tempfile::tempdir().expect("a temporary directory");
-        let store = RocksStore::open(dir.path(), &options()).expect("a torn tail");
-        append(&store, 2, round, &value(round)).expect("written");
-        copy_dir(dir.path(), copy.path());
-        let store = RocksStore::open(copy.path(), &options()).expect("a crash");
-        for index in 0..4 {
-            let found = store.get(Family::Log, &log_key(1, index));
-            assert_eq!(found.expect("readable"), None, "entry {index}");
-        }
-        let found = store.get(Family::Log, &log_key(2, round));
-        assert!(found.expect("readable").is_some());
+        set.put(family, b"retention", "8760 hours");
+        write(&store, set);
+        write_and_copy(&store, entry(1, 0, &value(0)), dir.path());
+        let mut bytes = fs::read(segment(dir.path())).expect("the log");
+        let at = find(&bytes, b"8760 hours").expect("the value");
+        bytes[at] = b'0';
+        fs::write(segment(dir.path()), bytes).expect("written");
+        let opened = RocksStore::open(dir.path(), &options()).map(drop);
+        let refusal = opened.expect_err("damaged").to_string();
+        let place = format!("segment 0 at byte {at}");
+        assert!(refusal.contains(&place), "{refusal}");
     }
 }

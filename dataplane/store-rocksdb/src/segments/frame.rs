@@ -21,13 +21,11 @@ use anabranch_store::{Family, Operation};
 use bytes::Bytes;
 
 pub(crate) const HEADER_BYTES: usize = 40;
-/// Where the header has the number of the segment.
-pub(crate) const SEGMENT_OFFSET: usize = 16;
 const OPERATION_BYTES: usize = 16;
 /// The length of the ID of a shard, with which the key of a log entry begins.
 const SHARD_BYTES: usize = 16;
 /// Frames start at multiples of this.
-const ALIGNMENT: u32 = 8;
+pub(crate) const ALIGNMENT: u32 = 8;
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
@@ -183,7 +181,7 @@ impl FrameBuilder {
         put(4, &operation_bytes.to_be_bytes());
         put(8, &length(self.value_bytes).to_be_bytes());
         put(12, &epoch.to_be_bytes());
-        put(SEGMENT_OFFSET, &position.segment.to_be_bytes());
+        put(16, &position.segment.to_be_bytes());
         put(24, &position.offset.to_be_bytes());
         put(28, &synced.offset.to_be_bytes());
         put(32, &synced.segment.to_be_bytes());
@@ -212,25 +210,12 @@ pub(crate) struct Frame {
     order: Vec<usize>,
 }
 
-/// How long the header and the operations are, as the header says. Not verified.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FrameHead {
-    operation_bytes: u32,
-}
-
-impl FrameHead {
-    /// Returns `None` if `header` is not that of a frame at `position`.
-    pub(crate) fn read(header: &[u8; HEADER_BYTES], position: LogPosition) -> Option<Self> {
-        let is_here = u64_at(header, SEGMENT_OFFSET) == position.segment
-            && u32_at(header, 24) == position.offset;
-        is_here.then(|| Self {
-            operation_bytes: u32_at(header, 4),
-        })
-    }
-
-    pub(crate) fn len(self) -> usize {
-        HEADER_BYTES + self.operation_bytes as usize
-    }
+/// How long the header and the operations are, as the header at the start of `bytes` says. Not verified. `None` if it is not
+/// the header of a frame at `position`.
+pub(crate) fn head_bytes(bytes: &[u8], position: LogPosition) -> Option<usize> {
+    let header = bytes.first_chunk::<HEADER_BYTES>()?;
+    let is_here = u32_at(header, 24) == position.offset && u64_at(header, 16) == position.segment;
+    is_here.then(|| HEADER_BYTES + u32_at(header, 4) as usize)
 }
 
 impl Frame {
@@ -241,7 +226,7 @@ impl Frame {
         is_whole.then(|| Self {
             placement: Placement {
                 position: LogPosition {
-                    segment: u64_at(&header, SEGMENT_OFFSET),
+                    segment: u64_at(&header, 16),
                     offset: u32_at(&header, 24),
                 },
                 epoch: u32_at(&header, 12),

@@ -1,19 +1,19 @@
 //! Reads the log after a start: finds its end, and tells an incomplete write from damage.
 
 use std::io;
-use std::os::unix::fs::FileExt;
 
 use anabranch_store::{Family, StoreError};
 use bytes::Bytes;
 
-use super::files::OpenSegments;
+use super::files::{OpenSegments, SegmentFiles};
 use super::frame::{
-    Frame, FrameHead, HEADER_BYTES, LogPosition, Placement, SEGMENT_OFFSET, StoredOperation,
+    ALIGNMENT, Frame, HEADER_BYTES, LogPosition, Placement, StoredOperation, ValuePointer,
+    head_bytes,
 };
-use crate::fault::io_error;
+use crate::fault::{damaged_value, io_error};
 
 /// A damaged frame is not longer, so the next one starts before.
-const DAMAGE_BYTES_MAX: u64 = 32 << 20;
+const DAMAGE_BYTES_MAX: u32 = 32 << 20;
 
 /// How much is read at once. A multiple of the alignment of frames.
 const PIECE_BYTES: usize = 256 << 10;
@@ -71,15 +71,16 @@ pub(crate) fn read_tail(
         return Err(damage(tail.end));
     }
     // Frames after `synced` may be incomplete, and then all that follows was not acknowledged as durable.
-    let mut whole = 0;
-    while let Some(frame) = tail.frames.get(whole) {
-        if frame.end() > synced && !reader.has_whole_values(frame).map_err(fail)? {
-            tail.end = frame.placement.position;
+    // The log continues right after the last whole frame, even if the incomplete one has started the next segment.
+    let frames = std::mem::take(&mut tail.frames);
+    tail.end = LogPosition::start_of(segment);
+    for frame in frames {
+        if frame.end() > synced && !reader.has_whole_values(&frame)? {
             break;
         }
-        whole += 1;
+        tail.end = frame.end();
+        tail.frames.push(frame);
     }
-    tail.frames.truncate(whole);
     Ok(tail)
 }
 
@@ -138,6 +139,26 @@ pub(crate) fn damage(at: LogPosition) -> StoreError {
     }
 }
 
+/// Reads the value under `key` and verifies it. Fails with [`StoreError::Corrupt`] if it is damaged or missing.
+pub(crate) fn read_value(
+    segments: &OpenSegments,
+    family: Family,
+    key: &[u8],
+    value: ValuePointer,
+) -> Result<Bytes, StoreError> {
+    let LogPosition { segment, offset } = value.position;
+    let fault = match SegmentFiles::read(segments, value.position, value.len as usize) {
+        Ok(bytes) if crc32c::crc32c(&bytes) == value.checksum => return Ok(bytes),
+        Ok(_) => "wrong checksum",
+        Err(error) => match error.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => "missing data",
+            _ => return Err(io_error("read a value", &error)),
+        },
+    };
+    let detail = format!("{fault} in segment {segment} at byte {offset}");
+    Err(damaged_value(family, key, &detail))
+}
+
 /// Reads single frames.
 pub(crate) struct Reader<'a> {
     pub(crate) segments: &'a OpenSegments,
@@ -160,14 +181,11 @@ impl Reader<'_> {
 
     /// The frame at `position`, if there is one. Its values are not verified.
     pub(crate) fn frame(&self, position: LogPosition) -> io::Result<Option<Frame>> {
-        let Some(header) = self.read(position, HEADER_BYTES)? else {
+        let header = self.read(position, HEADER_BYTES)?;
+        let Some(len) = header.and_then(|header| head_bytes(&header, position)) else {
             return Ok(None);
         };
-        let header = header.first_chunk().expect("as many bytes as were read");
-        let Some(expected) = FrameHead::read(header, position) else {
-            return Ok(None);
-        };
-        let head = self.read(position, expected.len())?;
+        let head = self.read(position, len)?;
         Ok(head.and_then(|head| Frame::verify(self.directory, head.into())))
     }
 
@@ -183,13 +201,13 @@ impl Reader<'_> {
         segment.read(position.offset, len).map(Some)
     }
 
-    fn has_whole_values(&self, frame: &Frame) -> io::Result<bool> {
+    fn has_whole_values(&self, frame: &Frame) -> Result<bool, StoreError> {
         for operation in frame.operations() {
-            if let StoredOperation::Put { value, .. } = operation {
-                let bytes = self.read(value.position, value.len as usize)?;
-                if bytes.is_none_or(|bytes| crc32c::crc32c(&bytes) != value.checksum) {
-                    return Ok(false);
-                }
+            if let StoredOperation::Put { family, key, value } = operation {
+                match read_value(self.segments, family, key, value) {
+                    Err(StoreError::Corrupt { .. }) => return Ok(false),
+                    read => read?,
+                };
             }
         }
         Ok(true)
@@ -201,29 +219,22 @@ impl Reader<'_> {
             return Ok(false);
         };
         let file_bytes = segment.file.metadata()?.len();
-        let end = file_bytes.min(u64::from(from.offset) + DAMAGE_BYTES_MAX);
-        let mut piece = vec![0; PIECE_BYTES];
-        let mut piece_start = u64::from(from.offset);
-        // Looks for the number of the segment, which each header has.
-        let number = from.segment.to_be_bytes();
-        while piece_start < end {
-            let left = usize::try_from(end - piece_start).unwrap_or(PIECE_BYTES);
-            piece.truncate(left);
-            segment.file.read_exact_at(&mut piece, piece_start)?;
-            let words = piece.chunks_exact(number.len()).zip(0..);
-            for (_, word) in words.filter(|(word, _)| *word == number) {
-                let offset = piece_start + word * number.len() as u64;
-                let start = offset.checked_sub(SEGMENT_OFFSET as u64);
-                let start = start.and_then(|start| u32::try_from(start).ok());
-                if let Some(offset) = start
-                    && let Some(frame) = self.frame(LogPosition { offset, ..from })?
+        let file_bytes = u32::try_from(file_bytes).unwrap_or(u32::MAX);
+        let end = file_bytes.min(from.offset.saturating_add(DAMAGE_BYTES_MAX));
+        for start in (from.offset..end).step_by(PIECE_BYTES) {
+            let len = ((end - start) as usize).min(PIECE_BYTES + HEADER_BYTES);
+            let piece = segment.read(start, len)?;
+            for at in (0..len).step_by(ALIGNMENT as usize) {
+                let offset = start + u32::try_from(at).expect("a piece is short");
+                let position = LogPosition { offset, ..from };
+                if head_bytes(&piece[at..], position).is_some()
+                    && let Some(frame) = self.frame(position)?
                     && frame.placement.epoch >= tail.epoch
                     && frame.placement.synced > tail.end
                 {
                     return Ok(true);
                 }
             }
-            piece_start += piece.len() as u64;
         }
         Ok(false)
     }

@@ -11,9 +11,9 @@ use rustix::io::Errno;
 use tracing::debug;
 
 use super::contents::Remains;
-use super::files::{OpenSegments, SegmentFiles};
-use super::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
-use super::reader::Reader;
+use super::files::OpenSegments;
+use super::frame::{Frame, LogPosition, StoredOperation};
+use super::reader::{Reader, read_value};
 use crate::fault::io_error;
 
 /// File systems release whole blocks.
@@ -95,8 +95,11 @@ impl SparseSegment<'_> {
                     value,
                 } = operation
                     && self.remains.has(key)
-                    && let Some(found) = self.read(value)?
                 {
+                    let found = match read_value(self.segments, Family::Log, key, value) {
+                        Err(StoreError::Corrupt { .. }) => continue,
+                        read => read?,
+                    };
                     bytes += found.len();
                     group.push(Copied {
                         key: key.to_vec(),
@@ -112,12 +115,6 @@ impl SparseSegment<'_> {
             Ok(())
         })?;
         copy(group)
-    }
-
-    fn read(&self, value: ValuePointer) -> Result<Option<Bytes>, StoreError> {
-        let found = SegmentFiles::read(self.segments, value.position, value.len as usize);
-        let found = found.map_err(|error| io_error("copy log entries", &error))?;
-        Ok(Some(found).filter(|found| crc32c::crc32c(found) == value.checksum))
     }
 
     fn visit_frames(

@@ -50,6 +50,8 @@ impl LogWriter {
             written: end,
             noted: end,
         };
+        // The frame says that the log before it is synced. After a kill, the last frames may not be.
+        writer.sync()?;
         writer.append(FrameBuilder::new())?;
         writer.sync()?;
         Ok(writer)
@@ -100,9 +102,13 @@ impl LogWriter {
         self.noted < self.written && self.written <= self.synced
     }
 
-    /// Writes that the last frame was synced.
+    /// Writes that the last frame was synced. On a full disk, this is left to a later frame.
     pub(crate) fn note_sync(&mut self) -> Result<(), StoreError> {
-        self.append(FrameBuilder::new()).map(drop)
+        match self.append(FrameBuilder::new()) {
+            Err(error) if !error.is_retryable() => return Err(error),
+            _ => self.noted = self.synced,
+        }
+        Ok(())
     }
 
     /// Waits until everything is on stable storage.

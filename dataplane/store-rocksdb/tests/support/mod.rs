@@ -38,6 +38,27 @@ pub(crate) fn write(store: &dyn Store, set: WriteSet) {
     try_write(store, set).expect("written");
 }
 
+/// Writes `set`, and copies the data directory to `to` before the store writes anything else. So nothing in the copy says that
+/// `set` was synced.
+pub(crate) fn write_and_copy(store: &RocksStore, set: WriteSet, to: &Path) {
+    let (sender, receiver) = mpsc::channel();
+    let (from, to) = (store.path().to_owned(), to.to_owned());
+    let done = move |result| {
+        copy_dir(&from, &to);
+        drop(sender.send(result));
+    };
+    store.submit(set, Box::new(done));
+    receiver.recv().expect("copied").expect("written");
+}
+
+/// The segments of the log under `dir`, in order.
+pub(crate) fn segments(dir: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(dir.join("log")).expect("the log");
+    let mut files: Vec<_> = files.map(|file| file.expect("readable").path()).collect();
+    files.sort();
+    files
+}
+
 pub(crate) fn log_key(shard: u128, index: u64) -> [u8; LogKey::LEN] {
     LogKey::new(ShardUid::from_bits(shard), index).encode()
 }
@@ -48,9 +69,14 @@ pub(crate) fn append(
     index: u64,
     value: &[u8],
 ) -> Result<(), StoreError> {
+    try_write(store, entry(shard, index, value))
+}
+
+/// A write set with one log entry.
+pub(crate) fn entry(shard: u128, index: u64, value: &[u8]) -> WriteSet {
     let mut set = WriteSet::new();
     set.put(Family::Log, log_key(shard, index), value.to_vec());
-    try_write(store, set)
+    set
 }
 
 /// Everything in `store`.

@@ -4,6 +4,7 @@
 
 mod connection_metrics;
 mod connector;
+pub mod grpc;
 mod idle_timeout;
 mod internal_tls;
 mod listener;

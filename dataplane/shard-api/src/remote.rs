@@ -7,26 +7,17 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_net::{Connector, MESSAGE_BYTES_MAX, Tcp};
 use anabranch_store::entry::KeyRing;
 use tonic::Status;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 use super::PodAddresses;
 use crate::appends::PodAppender;
 use crate::proto::shard_service_client::ShardServiceClient;
-
-/// Timeout for connecting to a pod. All pods are in the same cluster.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// HTTP/2 keep-alive interval, and the timeout after which an unresponsive pod counts as lost.
-const KEEP_ALIVE: Duration = Duration::from_secs(3);
-/// HTTP/2 flow control windows: room for a few of the largest messages.
-const STREAM_WINDOW_BYTES: u32 = 8 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
 
 pub(crate) type Client = ShardServiceClient<Channel>;
 
@@ -127,14 +118,7 @@ impl RemoteShards {
         if let Some(known) = clients.get(pod).filter(|known| *known.url == *url) {
             return Ok(known.clone());
         }
-        let endpoint = Endpoint::from_shared(url.clone())
-            .map_err(|error| Status::internal(error.to_string()))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let endpoint = anabranch_net::grpc::endpoint(url.clone())?;
         let client = ShardServiceClient::new(self.connector.connect_lazy(endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);

@@ -8,7 +8,7 @@ use anabranch_client::command::{Failure, Outcome, parse_bytes, parse_duration};
 use anabranch_process::{LogFormat, LogOptions};
 use clap::builder::BoolishValueParser;
 use clap::{ArgMatches, Args};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::cli::limit_args::LimitArgs;
 use crate::cli::server_units::{
@@ -347,11 +347,15 @@ fn keep_freed_memory() {
 
 /// A runtime with one thread per CPU, or with `worker_threads`.
 pub(super) fn runtime(worker_threads: Option<usize>) -> std::io::Result<Runtime> {
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if let Some(threads) = worker_threads {
-        runtime.worker_threads(threads.max(1));
+    match worker_threads {
+        // This scheduler runs all ready tasks before those that they wake, so more appends and messages share a write.
+        Some(0 | 1) => Builder::new_current_thread().enable_all().build(),
+        Some(threads) => Builder::new_multi_thread()
+            .worker_threads(threads)
+            .enable_all()
+            .build(),
+        None => Builder::new_multi_thread().enable_all().build(),
     }
-    runtime.enable_all().build()
 }
 
 impl StandaloneArgs {

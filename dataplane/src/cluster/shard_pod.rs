@@ -12,7 +12,7 @@ use anabranch_catalog_kube::{
 };
 use anabranch_domain::{PodName, ReplicaId};
 use anabranch_net::{
-    ClientTimeouts, ConnectionMetrics, Connections, Connector, connector_for, incoming,
+    ClientTimeouts, ConnectionMetrics, Connections, Connector, connector_for, grpc, incoming,
 };
 use anabranch_process::{
     BoundedClock, Clock, Entropy as _, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
@@ -29,7 +29,6 @@ use anyhow::Context;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tonic::transport::Server;
 use tracing::{info, warn};
 
 use super::ShardOptions;
@@ -40,16 +39,11 @@ use crate::standalone::{retention, scrubbing};
 
 /// Maximum bytes of unacknowledged appends, over all shards of the pod.
 const INFLIGHT_BYTES_MAX: u64 = 256 << 20;
-/// Interval and timeout of HTTP/2 keep-alive pings. They detect lost connections to gateways and other pods.
-const KEEP_ALIVE: Duration = Duration::from_secs(10);
 /// Timeouts of the admin listener.
 const ADMIN_TIMEOUTS: ClientTimeouts = ClientTimeouts {
     request_head_max: Duration::from_secs(10),
     idle_max: Duration::from_mins(10),
 };
-/// HTTP/2 flow-control windows, in bytes. Several appends of maximum size fit at the same time.
-const STREAM_WINDOW_BYTES: u32 = 16 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 128 << 20;
 
 /// Runs a shard pod until SIGTERM or ^C.
 pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
@@ -129,7 +123,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let led = registry.lead_leaderless_shards();
     tasks.spawn(stop_background.clone().run_until_cancelled_owned(led));
     let ending = stop_requests.clone().cancelled_owned();
-    let serving = server()
+    let serving = grpc::server()
         .add_service(service.into_service())
         .add_service(replicas.into_service())
         .serve_with_incoming_shutdown(incoming(listener, tls, connections), ending);
@@ -182,16 +176,6 @@ async fn open_shard_manifest(store: Arc<dyn Store>) -> anyhow::Result<Arc<ShardM
         "disk opened"
     );
     Ok(Arc::new(manifest))
-}
-
-/// The gRPC server for gateways, the operator and other shard pods.
-fn server() -> Server {
-    Server::builder()
-        .tcp_nodelay(true)
-        .http2_keepalive_interval(Some(KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE))
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
 }
 
 /// Connections to the other shard pods, which hold the other replicas.

@@ -6,22 +6,15 @@ use std::time::Duration;
 use anabranch_domain::PodName;
 use anabranch_net::{
     MESSAGE_BYTES_MAX, NumberedRequest, NumberedResponse, RequestBatches, RpcClient, Transport,
+    grpc,
 };
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use tonic::Status;
-use tonic::transport::Endpoint;
 
 use crate::proto::raft_service_client::RaftServiceClient;
 use crate::proto::response::Answer;
 use crate::{Peers, proto as pb};
-
-/// Pods are in the same cluster, so a slow connection attempt is repeated.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Interval and timeout of HTTP/2 keep-alive pings.
-const KEEP_ALIVE: Duration = Duration::from_secs(3);
-/// HTTP/2 flow control, in bytes.
-const WINDOW_BYTES: u32 = 32 << 20;
 
 /// A request to another process failed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -89,14 +82,7 @@ impl Transport for ToPod {
         let peers = peers.ok_or_else(|| Status::cancelled("this process is shutting down"))?;
         let url = peers.url(&self.pod);
         let url = url.ok_or_else(|| Status::unavailable("the pod has no address"))?;
-        let endpoint = Endpoint::from_shared(url)
-            .map_err(|error| Status::internal(error.to_string()))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
-            .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES);
+        let endpoint = grpc::endpoint(url)?;
         let mut client = RaftServiceClient::new(peers.connector().connect_lazy(endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);

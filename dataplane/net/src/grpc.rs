@@ -1,0 +1,43 @@
+//! The settings of gRPC connections to shard pods, for both ends.
+
+use std::time::Duration;
+
+use tonic::Status;
+use tonic::transport::{Endpoint, Server};
+
+/// Pods are in the same cluster, so a slow connection attempt is repeated.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Interval and timeout of HTTP/2 keep-alive pings. A client must notice a lost pod soon, because calls wait for it.
+const CLIENT_KEEP_ALIVE: Duration = Duration::from_secs(3);
+const SERVER_KEEP_ALIVE: Duration = Duration::from_secs(10);
+/// The HTTP/2 flow-control window of a stream: room for the largest append or read.
+const STREAM_WINDOW_BYTES: u32 = 16 << 20;
+const CLIENT_WINDOW_BYTES: u32 = 4 * STREAM_WINDOW_BYTES;
+const SERVER_WINDOW_BYTES: u32 = 8 * STREAM_WINDOW_BYTES;
+/// The largest HTTP/2 frame. Each frame costs both ends a system call, and the default is 16 KiB.
+const FRAME_BYTES_MAX: u32 = 1 << 20;
+
+/// The client's end of a connection. Fails if `url` is not a URL.
+pub fn endpoint(url: String) -> Result<Endpoint, Status> {
+    let endpoint = Endpoint::from_shared(url);
+    Ok(endpoint
+        .map_err(|error| Status::internal(error.to_string()))?
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tcp_nodelay(true)
+        .http2_keep_alive_interval(CLIENT_KEEP_ALIVE)
+        .keep_alive_timeout(CLIENT_KEEP_ALIVE)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CLIENT_WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES_MAX))
+}
+
+/// The server of a shard pod, for gateways, the operator and other shard pods.
+pub fn server() -> Server {
+    Server::builder()
+        .tcp_nodelay(true)
+        .http2_keepalive_interval(Some(SERVER_KEEP_ALIVE))
+        .http2_keepalive_timeout(Some(SERVER_KEEP_ALIVE))
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(SERVER_WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES_MAX)
+}

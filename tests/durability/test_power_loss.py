@@ -11,13 +11,15 @@ import os
 import random
 import struct
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
 from harness import kinesis as k
 from harness.load import Load, verify
-from harness.server import Server
+from harness.nightly import rounds
+from harness.server import REGION, Server, binary
 
 CUTS = 5
 SECTOR = 512
@@ -92,6 +94,36 @@ def test_what_was_acknowledged_survives_a_power_loss(server, power, journal, cha
         server.start()
         verify(server, stream, journal)
     print(f"{lost} sectors were not synced")
+
+
+def test_a_power_loss_at_full_speed_loses_nothing(server, power, journal, chance, new_stream):
+    """Groups are large, the index is flushed, and the segments of deleted streams are written over."""
+    server.start()
+    stream = new_stream(server, 3)
+    keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_REGION": REGION}
+    for _ in range(rounds(2, nightly=30)):
+        bulk = new_stream(server, 4)
+        command = [f"{binary()}-bench", "put-records", "--endpoint-url", server.endpoint, "--stream", bulk, "--duration", "2m"]
+        with subprocess.Popen(command, env=keys, stdout=subprocess.DEVNULL) as generator:
+            try:
+                load = Load(server, stream, journal, producers=1, seed=chance.randrange(2**32)).start()
+                goal = last_segment(server) + chance.randint(1, 3)
+                k.eventually(lambda goal=goal: last_segment(server) >= goal, seconds=100)
+                time.sleep(chance.random() / 10)
+                server.kill()
+            finally:
+                generator.kill()
+        load.stop()
+        print(f"{power.cut(server.data_dir, chance)} sectors were not synced")
+        checked = subprocess.run([binary(), "check", server.data_dir], capture_output=True, text=True)
+        assert checked.returncode == 0, checked.stdout + checked.stderr
+        server.start()
+        verify(server, stream, journal)
+        k.client(server).delete_stream(StreamName=bulk)
+
+
+def last_segment(server: Server) -> int:
+    return max(int(path.stem) for path in (server.data_dir / "log").iterdir())
 
 
 def test_files_are_cut_at_their_synced_sectors(power, tmp_path):

@@ -327,7 +327,7 @@ impl ShardHandle {
     /// one log entry.
     ///
     /// The first poster yields to the other ready tasks, and repeats this while new events arrive. On an idle machine,
-    /// one yield only polls the sockets. On a busy machine, larger batches form. A single producer has nobody to wait for.
+    /// one yield only polls the sockets. On a busy machine, larger batches form. A single producer does not wait.
     async fn post_batched(self: &Arc<Self>, event: Event) {
         let mut waiting = {
             let mut inbox = self.inbox();

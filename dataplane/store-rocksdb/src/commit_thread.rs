@@ -247,11 +247,7 @@ impl Committer {
             .is_ok_and(|reserve| reserve == Reserve::Low);
         if is_low {
             self.files.release(&[], true)?;
-            let (kept, refused) = std::mem::take(group)
-                .into_iter()
-                .partition(|pending| !pending.set.grows());
-            *group = kept;
-            refuse(Vec::into_iter(refused), &self.reserve.storage_low_error());
+            refuse_puts(group, &self.reserve.storage_low_error());
         }
         let started_at = Instant::now();
         let written = self.write(group, is_async);
@@ -308,11 +304,7 @@ impl Committer {
                     if !std::mem::replace(&mut is_waiting, true) {
                         warn!(%error, "disk is full, waiting for free space");
                     }
-                    let (kept, refused) = std::mem::take(group)
-                        .into_iter()
-                        .partition(|pending| !pending.set.grows());
-                    *group = kept;
-                    refuse(Vec::into_iter(refused), &error);
+                    refuse_puts(group, &error);
                     thread::sleep(FULL_DISK_RETRY_INTERVAL);
                 }
                 Err(error) => return Err(error),
@@ -351,6 +343,11 @@ fn refuse(pending: impl IntoIterator<Item = Pending>, error: &StoreError) {
     for pending in pending {
         (pending.done)(Err(error.clone()));
     }
+}
+
+/// Leaves in `group` the write sets that must not be refused.
+fn refuse_puts(group: &mut Vec<Pending>, error: &StoreError) {
+    refuse(group.extract_if(.., |pending| pending.set.grows()), error);
 }
 
 impl Flushes {

@@ -42,7 +42,7 @@ pub struct RocksOptions {
     pub queue_sets: usize,
     /// Approximate size limit of a group commit.
     pub group_bytes: usize,
-    /// Limit of open table and blob files.
+    /// Limit of open table files.
     pub open_files: u32,
     /// Write on the thread that submits, instead of one of the store, and close without a flush. For simulations, in which
     /// the order of events must not depend on the machine.

@@ -48,6 +48,9 @@ fn repeated_power_losses_lose_nothing_acknowledged() {
         let name = last.strip_prefix(disk.path()).expect("in the directory");
         let old = before.remove(&inode(&dir.path().join(name)));
         tear(&last, old.unwrap_or_default(), &mut random);
+        if random.random_bool(0.2) {
+            fs::write(disk.path().join("rocks/INDEX_DAMAGED"), "").expect("written");
+        }
 
         store = RocksStore::open(disk.path(), &options)
             .unwrap_or_else(|error| panic!("round {round}: {error}"));

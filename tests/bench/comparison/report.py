@@ -109,7 +109,8 @@ def notes(results: dict) -> str:
         lines.append(
             f"* {cold['payloadBytes'] / 1e6:,.0f} MB of records took {cold['writtenBytes'] / 1e6:,.0f} MB of writes and "
             f"hold {cold['storedPerPayload']:.2f} times their size on the disk; "
-            f"the server started again in {cold['restartSeconds']:.2f} s."
+            f"the server started again in {cold['restartSeconds']:.2f} s. "
+            f"Without a server, the disk reads these files at {cold['filesMegabytesPerSecond']:,.0f} MB/s."
         )
     failed = [
         f"* {name} failed at {workload}: {result['failed']}"

@@ -101,12 +101,25 @@ def cold_reads(scratch: Path, scale: Scale) -> dict:
     payload = filled["bytes"]
     return {
         "read": read,
+        "filesMegabytesPerSecond": read_files(scratch / "data", payload),
         "payloadBytes": payload,
         "writtenBytes": written,
         "writeAmplification": written / payload,
         "storedPerPayload": stored / payload,
         "restartSeconds": start_seconds,
     }
+
+
+def read_files(folder: Path, size: int) -> float:
+    """MB/s of reading the first `size` bytes of the log without a server. A virtual disk may cache one file and not another."""
+    forget(folder)
+    buffer, done = bytearray(MIB), 0
+    begun = time.monotonic()
+    for segment in sorted(folder.rglob("*.segment")):
+        with segment.open("rb", buffering=0) as file:
+            while done < size and (count := file.readinto(buffer)):
+                done += count
+    return done / 1e6 / (time.monotonic() - begun)
 
 
 def settle(server: Process, seconds_max: float = 20.0) -> None:

@@ -142,8 +142,7 @@ impl Committer {
             failpoints::pass(failpoints::RELEASE_BEFORE_FILES)?;
             if let Some(flush) = self.flushes.running.take() {
                 let Deleted { unused, mut sparse } = flush.deleted;
-                self.files
-                    .release(&unused, self.reserve.last() == Reserve::Low)?;
+                self.files.release(&unused);
                 failpoints::pass(failpoints::RELEASE_AFTER)?;
                 for done in flush.waiting {
                     done(Ok(std::mem::take(&mut sparse)));
@@ -155,17 +154,17 @@ impl Committer {
             || self.index.unflushed_bytes >= INDEX_BYTES_MAX
             || !self.flushes.waiting.is_empty();
         if is_due && self.flushes.running.is_none() {
-            failpoints::pass(failpoints::RELEASE_BEFORE_FLUSH)?;
             if !self.log.is_synced() {
                 self.sync()?;
             }
+            let with_sparse = !self.flushes.waiting.is_empty();
+            let deleted = wait_for_space(&self.queue, || {
+                failpoints::pass(failpoints::RELEASE_BEFORE_FLUSH)?;
+                self.index.start_flush(&self.files.segments(), with_sparse)
+            })?;
             let waiting = std::mem::take(&mut self.flushes.waiting);
-            let deleted = (self.index).start_flush(&self.files.segments(), !waiting.is_empty());
             self.flushes.segment = segment;
-            self.flushes.running = Some(Flush {
-                deleted: deleted?,
-                waiting,
-            });
+            self.flushes.running = Some(Flush { deleted, waiting });
         }
         Ok(())
     }
@@ -241,13 +240,11 @@ impl Committer {
     fn commit(&mut self, group: &mut Vec<Pending>, is_async: bool) -> Result<usize, StoreError> {
         failpoints::pass(failpoints::COMMIT_BEFORE_WRITE)?;
         // If measuring fails, the write itself shows whether the disk works.
-        let is_low = self
-            .reserve
-            .measure()
-            .is_ok_and(|reserve| reserve == Reserve::Low);
-        if is_low {
-            self.files.release(&[], true)?;
-            refuse_puts(group, &self.reserve.storage_low_error());
+        while matches!(self.reserve.measure(), Ok(Reserve::Low)) {
+            if !self.files.delete_spare(Reserve::Low)? {
+                refuse_puts(group, &self.reserve.storage_low_error());
+                break;
+            }
         }
         let started_at = Instant::now();
         let written = self.write(group, is_async);
@@ -276,13 +273,9 @@ impl Committer {
 
     /// Updates the index. The log has the frame, so it cannot be refused any more.
     fn apply(&mut self, frame: &Frame) -> Result<(), StoreError> {
-        while let Err(error) = self.index.apply(frame, &OpenSegments::default()) {
-            if !error.is_retryable() || self.queue.is_closed() {
-                return Err(error);
-            }
-            thread::sleep(FULL_DISK_RETRY_INTERVAL);
-        }
-        Ok(())
+        wait_for_space(&self.queue, || {
+            self.index.apply(frame, &OpenSegments::default())
+        })
     }
 
     /// Returns `None` if the disk is full and every write set was refused.
@@ -336,6 +329,21 @@ impl Drop for RefuseOnExit<'_> {
         self.0.close();
         refuse(self.0.drain(), &StoreError::Closed);
         self.0.refuse_requests(&StoreError::Closed);
+    }
+}
+
+/// Repeats `attempt` while the disk is full and the store is open.
+fn wait_for_space<T>(
+    queue: &CommitQueue,
+    mut attempt: impl FnMut() -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
+    loop {
+        match attempt() {
+            Err(error) if error.is_retryable() && !queue.is_closed() => {
+                thread::sleep(FULL_DISK_RETRY_INTERVAL);
+            }
+            result => return result,
+        }
     }
 }
 

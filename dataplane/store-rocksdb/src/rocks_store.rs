@@ -120,7 +120,11 @@ impl RocksStore {
 
     /// Releases segments without entries. Returns what is left in those with few.
     fn flush_index(&self) -> Result<Vec<Remains>, StoreError> {
-        self.ask(Request::Release)
+        let reserve = self.reserve.last();
+        let sparse = self.ask(Request::Release)?;
+        // Not on the commit thread, where all writes would wait.
+        while self.files.delete_spare(reserve)? {}
+        Ok(sparse)
     }
 
     fn copy(&self, entries: Vec<Copied>) -> Result<(), StoreError> {

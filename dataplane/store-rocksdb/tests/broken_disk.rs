@@ -19,7 +19,27 @@ fn assert_whole(store: &RocksStore, end: u64) {
     }
 }
 
+/// One test, so that the cases do not run at the same time.
 #[test]
+fn only_a_full_disk_is_temporary() {
+    a_flush_that_cannot_start_on_a_full_disk_starts_later();
+    after_an_io_error_writes_fail_and_reads_work();
+}
+
+/// RocksDB starts no flush after a compaction has found the disk full.
+fn a_flush_that_cannot_start_on_a_full_disk_starts_later() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let store = RocksStore::open(dir.path(), &RocksOptions::default()).expect("a new store");
+    append(&store, 2, 0, &vec![0; 5 << 20]).expect("written");
+    let mut trim = WriteSet::new();
+    trim.delete(Family::Log, log_key(2, 0));
+    try_write(&store, trim).expect("written");
+    failpoints::arm("store-release-before-flush=2*return(enospc)->off").expect("valid");
+    store.release().expect("released");
+    append(&store, 1, 0, b"value").expect("written");
+    assert_whole(&store, 1);
+}
+
 fn after_an_io_error_writes_fail_and_reads_work() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let store = RocksStore::open(dir.path(), &RocksOptions::default()).expect("a new store");

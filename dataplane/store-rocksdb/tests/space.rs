@@ -103,7 +103,28 @@ fn a_trim_frees_its_space() {
     assert_whole(&store, 0, 760, 800);
 }
 
-/// RocksDB's file deletion includes the end of its range, unlike a `KeyRange`.
+/// Some file systems need 50 ms to delete a segment, and a deleted stream can have thousands.
+#[test]
+fn writes_do_not_wait_for_the_deletion_of_files() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let options = RocksOptions {
+        segment_bytes: 1 << 20,
+        writes_on_caller: true,
+        ..RocksOptions::default()
+    };
+    let store = RocksStore::open(dir.path(), &options).expect("a new store");
+    append(&store, &[0], 0, 120);
+    let full = disk_mib(dir.path());
+    let mut set = WriteSet::new();
+    set.delete_range(Family::Log, LogKey::between(shard(0), 0, 120));
+    write(&store, set);
+    // Enough for a flush of the index.
+    append(&store, &[1], 0, 18);
+    assert!(disk_mib(dir.path()) >= full);
+    store.release().expect("released");
+    assert!(disk_mib(dir.path()) < full / 2);
+}
+
 #[test]
 fn a_trim_keeps_the_entry_at_its_end_when_that_is_the_last_of_a_file() {
     let dir = tempfile::tempdir().expect("a temporary directory");

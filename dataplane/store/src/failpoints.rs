@@ -35,7 +35,7 @@ pub const COMMIT_BETWEEN_CALLBACKS: &str = "store-commit-between-callbacks";
 pub const RELEASE_BEFORE_FLUSH: &str = "store-release-before-flush";
 /// The index is flushed. Unused segments are still there.
 pub const RELEASE_BEFORE_FILES: &str = "store-release-before-files";
-/// The space is released.
+/// Unused segments may be written over or deleted.
 pub const RELEASE_AFTER: &str = "store-release-after";
 /// The queue is drained. RocksDB is still open.
 pub const CLOSE_BEFORE_FLUSH: &str = "store-close-before-flush";

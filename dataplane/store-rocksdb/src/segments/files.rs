@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::thread;
 use std::time::Duration;
 
-use anabranch_store::StoreError;
+use anabranch_store::{Reserve, StoreError};
 use bytes::{Bytes, BytesMut};
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 use rustix::io::Errno;
@@ -181,33 +181,35 @@ impl SegmentFiles {
         }
     }
 
-    /// Gives up segments without entries. Nothing in the index may point to them. Keeps some files for the next segments, unless
-    /// space `is_low`.
-    pub(crate) fn release(&self, numbers: &[u64], is_low: bool) -> Result<(), StoreError> {
-        let spare_max = if is_low {
-            0
-        } else {
-            SPARE_MIN + self.segments().len() / 16
-        };
+    /// Gives up segments without entries, whose files become spare. Nothing in the index may point to them.
+    pub(crate) fn release(&self, numbers: &[u64]) {
         let mut released = self.released();
+        let Released { read, spare } = &mut *released;
         if !numbers.is_empty() {
             self.change(|open| {
-                let segments = numbers.iter().filter_map(|number| open.remove(number));
-                released.read.extend(segments);
+                read.extend(numbers.iter().filter_map(|number| open.remove(number)))
             });
         }
-        let (read, free): (Vec<_>, Vec<_>) = std::mem::take(&mut released.read)
-            .into_iter()
-            .partition(|segment| Arc::strong_count(segment) > 1);
-        released.read = read;
-        let free = free.iter().map(|segment| self.path(segment.number));
-        released.spare.extend(free);
-        let kept = released.spare.len().min(spare_max);
-        for path in released.spare.drain(kept..) {
-            let deleted = fs::remove_file(path);
-            deleted.map_err(|error| io_error("delete a segment of the log", &error))?;
-        }
-        Ok(())
+        let free = read.extract_if(.., |segment| Arc::strong_count(segment) == 1);
+        spare.extend(free.map(|segment| self.path(segment.number)));
+    }
+
+    /// Deletes one spare file, which can take 50 ms. Keeps some for the next segments while the `reserve` is intact. Returns
+    /// whether it has deleted one.
+    pub(crate) fn delete_spare(&self, reserve: Reserve) -> Result<bool, StoreError> {
+        let spare_max = match reserve {
+            Reserve::Intact => SPARE_MIN + self.segments().len() / 16,
+            Reserve::Low => 0,
+        };
+        self.release(&[]);
+        let mut released = self.released();
+        let has_too_many = released.spare.len() > spare_max;
+        let Some(path) = released.spare.pop_if(|_| has_too_many) else {
+            return Ok(false);
+        };
+        drop(released);
+        fs::remove_file(path).map_err(|error| io_error("delete a segment of the log", &error))?;
+        Ok(true)
     }
 
     fn path(&self, number: u64) -> PathBuf {

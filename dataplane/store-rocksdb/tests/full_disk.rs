@@ -213,9 +213,9 @@ fn a_disk_that_is_full_at_the_end_of_a_segment_recovers() {
     let path = filler.clone();
     let fill = move |result| drop(sender.send((result, fs::write(path, vec![0; 64 << 20]))));
     store.submit(set, Box::new(fill));
-    let (written, filled) = receiver.recv().expect("done is always called");
+    let (written, overflow) = receiver.recv().expect("done is always called");
     written.expect("enough space");
-    filled.expect_err("the disk is full");
+    overflow.expect_err("the disk is full");
     // The store is idle between these two.
     store.release().expect("nothing to release");
     store.release().expect("nothing to release");

@@ -187,7 +187,7 @@ impl SegmentFiles {
         let Released { read, spare } = &mut *released;
         if !numbers.is_empty() {
             self.change(|open| {
-                read.extend(numbers.iter().filter_map(|number| open.remove(number)))
+                read.extend(numbers.iter().filter_map(|number| open.remove(number)));
             });
         }
         let free = read.extract_if(.., |segment| Arc::strong_count(segment) == 1);

@@ -95,9 +95,14 @@ def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: 
         _, shard, _ = call(address, "DescribeShardStatus", {"StreamName": "loaded", "ShardId": "shardId-000000000000"}, cookie)
         return next(it["PodName"] for it in shard["Replicas"] if it["IsLeader"])
 
+    def leader_after_deleting(pod: str) -> str:
+        installation.kubectl("delete", "pod", pod)
+        put()
+        return leader()
+
     put()
     installation.until("the load is known", lambda: written() > 0)
     before, first = written(), leader()
-    installation.kubectl("delete", "pod", first)
-    installation.until("another replica leads", lambda: put() or leader() != first)
+    # The operator returns the leadership to the pod a few seconds after its start. A busy machine can miss these seconds.
+    installation.until("another replica leads", lambda: leader_after_deleting(first) != first)
     installation.until("both loads are known", lambda: written() > before)

@@ -19,6 +19,7 @@ const HELP: &str = "store_bench [name=value ...]
   value=BYTES     size of a value (default 512000)
   writers=N       writers, each with one write at a time (default 1)
   total=MIB       MiB to write (default 1024)
+  seconds=N       stop after this time, even before the total (default 3600)
   shards=N        shards for the values of each writer (default 4)
   keep=MIB        trim each shard to about this size, 0 for no trimming (default 0)
   read=1          read everything again at the end
@@ -52,11 +53,12 @@ fn main() {
         value_bytes: number("value", 512_000),
         writers: number("writers", 1),
         total_bytes: number("total", 1024) << 20,
+        time_max: Duration::from_secs(number("seconds", 3600)),
         shards: number("shards", 4),
         keep_bytes: number("keep", 0) << 20,
     };
     let store = Arc::new(RocksStore::open(&dir, &RocksOptions::default()).expect("a new store"));
-    workload.run(&store);
+    let bytes = workload.run(&store);
     if number("read", 0) == 1 {
         read_all(&store);
     }
@@ -67,7 +69,7 @@ fn main() {
     }
     let before = Counters::now();
     drop(store);
-    println!("close: {}", before.since(workload.total_bytes));
+    println!("close: {}", before.since(bytes));
     open_again(&dir);
 }
 
@@ -117,12 +119,14 @@ struct Workload {
     value_bytes: u64,
     writers: u64,
     total_bytes: u64,
+    time_max: Duration,
     shards: u64,
     keep_bytes: u64,
 }
 
 impl Workload {
-    fn run(self, store: &Arc<RocksStore>) {
+    /// Returns how many bytes it has written.
+    fn run(self, store: &Arc<RocksStore>) -> u64 {
         let before = Counters::now();
         let began = Instant::now();
         let threads: Vec<_> = (0..self.writers)
@@ -136,6 +140,7 @@ impl Workload {
             .flat_map(|thread| thread.join().expect("a writer"))
             .collect();
         let seconds = began.elapsed().as_secs_f64();
+        let bytes = latencies.len() as u64 * self.value_bytes;
         latencies.sort_unstable();
         let at = |per_mille: usize| {
             latencies[(latencies.len() - 1) * per_mille / 1000].as_secs_f64() * 1e3
@@ -144,14 +149,15 @@ impl Workload {
             "{} B × {} writers: {:.0} MB/s, {:.0}/s, p50 {:.2} ms, p99 {:.2} ms, p99.9 {:.2} ms, max {:.1} ms",
             self.value_bytes,
             self.writers,
-            float(self.total_bytes) / seconds / 1e6,
+            float(bytes) / seconds / 1e6,
             float(latencies.len() as u64) / seconds,
             at(500),
             at(990),
             at(999),
             at(1000)
         );
-        println!("  {}", before.since(self.total_bytes));
+        println!("  {}", before.since(bytes));
+        bytes
     }
 
     fn write(self, store: &dyn Store, writer: u64) -> Vec<Duration> {
@@ -162,7 +168,9 @@ impl Workload {
         let count = self.total_bytes / self.value_bytes / self.writers;
         let mut latencies = Vec::new();
         let (sender, receiver) = mpsc::channel();
-        for (number, value) in (0..count).zip(values.iter().cycle()) {
+        let end = Instant::now() + self.time_max;
+        let numbers = (0..count).take_while(|_| Instant::now() < end);
+        for (number, value) in numbers.zip(values.iter().cycle()) {
             let shard =
                 ShardUid::from_bits((u128::from(number % self.shards) << 64) | u128::from(writer));
             let index = number / self.shards;

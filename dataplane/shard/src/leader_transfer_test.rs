@@ -65,11 +65,15 @@ fn a_new_leader_accepts_appends_only_after_its_first_commit() {
     disks[2].set(DiskMode::Normal);
     disks[2].release_blocked();
 
-    // The next leader is elected. Its first entry waits for its disk.
-    let append = put();
-    let repeated = cluster.begin(1, |shard| async move { shard.append(append).await });
-    until("the leader waits, or gives up", || {
-        repeated.is_finished() || disks[1].blocked_count() > 1
+    // The follower refuses the put until it notices the death. Then it is elected, and its first entry waits for its disk.
+    until("the put reaches the next leader", || {
+        let is_elected = disks[1].blocked_count() > 0;
+        let append = put();
+        let repeated = cluster.begin(1, |shard| async move { shard.append(append).await });
+        until("the put is written or refused", || {
+            repeated.is_finished() || disks[1].blocked_count() > 1
+        });
+        is_elected
     });
     disks[1].set(DiskMode::Normal);
     disks[1].release_blocked();

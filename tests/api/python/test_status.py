@@ -132,6 +132,10 @@ def test_the_status_names_the_hot_key_and_the_full_shard():
         create(kinesis, "hot", 2)
         records = [{"Data": b"x" * 1000, "PartitionKey": "customer-7" if number % 10 else str(number)} for number in range(400)]
 
+        # A shard samples 8 records of each call, and names keys from 64 samples on. It throttles earlier.
+        for _ in range(32):
+            kinesis.put_records(StreamName="hot", Records=records[1:9])
+
         def is_throttled() -> bool:
             kinesis.put_records(StreamName="hot", Records=records)
             return console.call("DescribeStreamStatus", StreamName="hot")["Health"]["Level"] == "Error"

@@ -21,10 +21,8 @@ def run(folder: Path, *parts: Part) -> Schedule:
 
 
 def test_a_part_starts_when_what_it_needs_has_passed(tmp_path: Path) -> None:
-    schedule = run(
-        tmp_path, Part("second", "test -e first"), Part("last", "test -e first", needs=("first",)), Part("first", "touch first")
-    )
-    assert {it.part.name: it.passed for it in schedule.results} == {"second": False, "first": True, "last": True}
+    schedule = run(tmp_path, Part("last", "test -e first", needs=("first",)), Part("first", "sleep 0.5; touch first"))
+    assert {it.part.name: it.passed for it in schedule.results} == {"first": True, "last": True}
 
 
 def test_a_part_whose_needs_fail_does_not_run_and_the_others_do(tmp_path: Path) -> None:

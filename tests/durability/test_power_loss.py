@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from harness import kinesis as k
-from harness.load import Load, verify
+from harness.load import Connection, Load, ordinal, read_shard, verify
 from harness.nightly import rounds
 from harness.server import REGION, Server, binary
 
@@ -109,6 +109,7 @@ def test_a_power_loss_at_full_speed_loses_nothing(server, power, journal, chance
                 load = Load(server, stream, journal, producers=1, seed=chance.randrange(2**32)).start()
                 goal = last_segment(server) + chance.randint(1, 3)
                 k.eventually(lambda goal=goal: last_segment(server) >= goal, seconds=100)
+                markers = put_markers(server, bulk)
                 time.sleep(chance.random() / 10)
                 server.kill()
             finally:
@@ -119,7 +120,23 @@ def test_a_power_loss_at_full_speed_loses_nothing(server, power, journal, chance
         assert checked.returncode == 0, checked.stdout + checked.stderr
         server.start()
         verify(server, stream, journal)
+        verify_no_gaps(server, bulk, markers)
         k.client(server).delete_stream(StreamName=bulk)
+
+
+def put_markers(server: Server, stream: str) -> dict[str, str]:
+    """Returns an acknowledged sequence number for each shard."""
+    records = [{"PartitionKey": str(key), "Data": b"marker"} for key in range(50)]
+    results = Connection(server).call("PutRecords", {"StreamName": stream, "Records": records})["Records"]
+    return {result["ShardId"]: result["SequenceNumber"] for result in results}
+
+
+def verify_no_gaps(server: Server, stream: str, markers: dict[str, str]) -> None:
+    """The load generator keeps no journal. If a shard has its marker and no gap, it has all earlier records."""
+    for shard, marker in markers.items():
+        numbers = [record["SequenceNumber"] for record in read_shard(Connection(server), stream, shard)]
+        assert marker in numbers, f"{shard} has lost acknowledged records"
+        assert all(ordinal(int(number)) == place for place, number in enumerate(numbers)), f"{shard} has a gap"
 
 
 def last_segment(server: Server) -> int:

@@ -91,7 +91,7 @@ PARTS = (
         (*KUBERNETES, "tests/e2e"),
         (*BUILT, "kubernetes"),
     ),
-    Part("durability", "tests/setup/pytest.sh 4 durability", Lane.WAITING, (*SERVER, "tests/durability"), BUILT),
+    Part("durability", "tests/setup/pytest.sh 4 durability", Lane.WAITING, (*SERVER, "tests/durability", "tests/bench"), BUILT),
     Part("java", "tests/api/java/test.sh", Lane.WAITING, (*SERVER, "tests/api/java"), BUILT, "sdks"),
     Part("api", "tests/setup/pytest.sh 4 harness api/python", Lane.WAITING, (*SERVER, "tests/api/python"), BUILT),
     Part(

@@ -111,6 +111,18 @@ def test_a_disk_filled_by_somebody_else_recovers_when_they_leave(server, small_d
     verify(server, stream, journal)
 
 
+def test_an_idle_server_deletes_its_free_segments_when_other_files_fill_the_disk(server, small_disk, new_stream):
+    kinesis = k.client(server)
+    deleted = new_stream(server, 1)
+    connection = Connection(server)
+    for _ in range(40):
+        connection.call("PutRecords", {"StreamName": deleted, "Records": [{"PartitionKey": "a", "Data": bytes(500_000)}] * 8})
+    kinesis.delete_stream(StreamName=deleted)
+    k.eventually(lambda: deleted not in kinesis.list_streams()["StreamNames"], what="the stream is deleted")
+    (small_disk / "ballast").write_bytes(bytes(int(free_mib(small_disk) - 10) * 2**20))
+    k.eventually(lambda: free_mib(small_disk) > 50, seconds=30, what="free segments are deleted")
+
+
 def new_stream_when_there_is_space(server: Server) -> str:
     kinesis, name = k.client(server), k.unique_name()
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::ReadError;
-use anabranch_store::run_blocking;
+use anabranch_store::{Reserve, run_blocking};
 use tracing::{debug, warn};
 
 use super::{ShardRegistry, Trimmed};
@@ -68,8 +68,14 @@ impl Sweeper {
                 }
             }
         }
-        if swept.entries > 0 {
-            let store = Arc::clone(self.registry.store());
+        let store = Arc::clone(self.registry.store());
+        // The store keeps free space for its next writes. While it refuses puts, no write makes it give that up.
+        let is_space_low = || {
+            store
+                .usage()
+                .is_ok_and(|usage| usage.reserve == Reserve::Low)
+        };
+        if swept.entries > 0 || is_space_low() {
             let released = run_blocking(&**self.registry.store(), move || store.release()).await;
             if let Err(error) = released.flatten() {
                 warn!(%error, "failed to free the disk space of expired records");

@@ -121,6 +121,8 @@ impl RocksStore {
     /// Releases segments without entries. Returns what is left in those with few.
     fn flush_index(&self) -> Result<Vec<Remains>, StoreError> {
         let reserve = self.reserve.last();
+        // The flush needs space too.
+        while self.files.delete_spare(reserve)? {}
         let sparse = self.ask(Request::Release)?;
         // Not on the commit thread, where all writes would wait.
         while self.files.delete_spare(reserve)? {}

@@ -183,13 +183,18 @@ impl SegmentFiles {
 
     /// Gives up segments without entries, whose files become spare. Nothing in the index may point to them.
     pub(crate) fn release(&self, numbers: &[u64]) {
-        let mut released = self.released();
-        let Released { read, spare } = &mut *released;
         if !numbers.is_empty() {
+            let read = &mut self.released().read;
             self.change(|open| {
                 read.extend(numbers.iter().filter_map(|number| open.remove(number)));
             });
         }
+        self.collect_spare();
+    }
+
+    /// Makes the released files spare whose readers are done.
+    fn collect_spare(&self) {
+        let Released { read, spare } = &mut *self.released();
         let free = read.extract_if(.., |segment| Arc::strong_count(segment) == 1);
         spare.extend(free.map(|segment| self.path(segment.number)));
     }
@@ -201,7 +206,7 @@ impl SegmentFiles {
             Reserve::Intact => SPARE_MIN + self.segments().len() / 16,
             Reserve::Low => 0,
         };
-        self.release(&[]);
+        self.collect_spare();
         let mut released = self.released();
         let has_too_many = released.spare.len() > spare_max;
         let Some(path) = released.spare.pop_if(|_| has_too_many) else {

@@ -29,6 +29,8 @@ def is_open(address: str) -> bool:
         return connection.connect_ex((host, int(port))) == 0
 
 
+# The first run compiles the runtime client, while other tests use the same cores.
+@pytest.mark.timeout(30 * 60)
 @pytest.mark.parametrize(
     "language",
     [

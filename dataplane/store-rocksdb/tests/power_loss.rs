@@ -38,6 +38,10 @@ fn repeated_power_losses_lose_nothing_acknowledged() {
             write(&model, set);
             next += 1;
         }
+        // As retention does. Otherwise no file is ever deleted, and each round copies more of them.
+        if round % 20 == 19 {
+            store.release().expect("released");
+        }
         // By inode, because a segment that is written over gets another name.
         let read = |path: &Path| (inode(path), fs::read(path).expect("a segment"));
         let mut before: HashMap<_, _> = segments(dir.path()).iter().map(|it| read(it)).collect();

@@ -118,7 +118,7 @@ def test_an_idle_server_deletes_its_free_segments_when_other_files_fill_the_disk
     for _ in range(40):
         connection.call("PutRecords", {"StreamName": deleted, "Records": [{"PartitionKey": "a", "Data": bytes(500_000)}] * 8})
     kinesis.delete_stream(StreamName=deleted)
-    k.eventually(lambda: deleted not in kinesis.list_streams()["StreamNames"], what="the stream is deleted")
+    k.wait_gone(kinesis, deleted)
     (small_disk / "ballast").write_bytes(bytes(int(free_mib(small_disk) - 10) * 2**20))
     k.eventually(lambda: free_mib(small_disk) > 50, seconds=30, what="free segments are deleted")
 

@@ -21,6 +21,8 @@ ENVIRONMENT = {
     "AWS_LAMBDA_LOG_GROUP_NAME": "group",
     "AWS_LAMBDA_LOG_STREAM_NAME": "stream",
 }
+#: The first run compiles the runtime client, while other tests use the same cores.
+LONG_BUILD = pytest.mark.timeout(30 * 60)
 
 
 def is_open(address: str) -> bool:
@@ -29,16 +31,14 @@ def is_open(address: str) -> bool:
         return connection.connect_ex((host, int(port))) == 0
 
 
-# The first run compiles the runtime client, while other tests use the same cores.
-@pytest.mark.timeout(30 * 60)
 @pytest.mark.parametrize(
     "language",
     [
         "go",
         # The first build of the others takes minutes.
         pytest.param("java", marks=pytest.mark.nightly),
-        pytest.param("node", marks=pytest.mark.nightly),
-        pytest.param("rust", marks=pytest.mark.nightly),
+        pytest.param("node", marks=[pytest.mark.nightly, LONG_BUILD]),
+        pytest.param("rust", marks=[pytest.mark.nightly, LONG_BUILD]),
     ],
 )
 def test_an_unchanged_function_gets_all_records_in_order(kinesis, make_stream, start_pipe, tmp_path, language):

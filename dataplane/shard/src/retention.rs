@@ -69,7 +69,7 @@ impl Sweeper {
             }
         }
         let store = Arc::clone(self.registry.store());
-        // The store keeps free space for its next writes. While it refuses puts, no write makes it give that up.
+        // A commit deletes spare segments when space is low, but a store that refuses puts may have nothing to commit.
         let is_space_low = || {
             store
                 .usage()

@@ -192,7 +192,7 @@ impl SegmentFiles {
         self.collect_spare();
     }
 
-    /// Makes the released files spare whose readers are done.
+    /// A released file becomes spare when its last reader is done.
     fn collect_spare(&self) {
         let Released { read, spare } = &mut *self.released();
         let free = read.extract_if(.., |segment| Arc::strong_count(segment) == 1);

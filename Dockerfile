@@ -2,7 +2,7 @@
 # `docker buildx build --platform linux/amd64,linux/arm64 .`. `make image` makes the same one without a container engine.
 
 FROM rust:1.95-bookworm AS build
-# What `tests/setup/packages.sh build` installs: clang reads RocksDB's headers, mold links.
+# What `tools/setup/packages.sh build` installs: clang reads RocksDB's headers, mold links.
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends clang libclang-dev mold pkg-config ca-certificates tzdata \
  && rm -rf /var/lib/apt/lists/*

@@ -24,11 +24,11 @@ help: ## Show this list
 
 .PHONY: setup
 setup: ## Install what a build needs (Debian packages; says so first)
-	@tests/setup/packages.sh build
-	@tests/setup/rust.sh
+	@tools/setup/packages.sh build
+	@tools/setup/rust.sh
 
 # cargo with the RocksDB of the cache, and with the pages of the console.
-CARGO = tests/setup/cargo.sh
+CARGO = tools/setup/cargo.sh
 
 .PHONY: build
 build: setup ## Build the programs that the tests need
@@ -39,7 +39,7 @@ build: setup ## Build the programs that the tests need
 run: setup ## Build, start on 127.0.0.1:4567, print what to type next
 	@[ -e "$(ANABRANCH_BIN)" ] || echo "setup: compiling Anabranch, once; this usually takes 10 to 25 minutes on two cores"
 	@$(CARGO) build --release --locked --package anabranch
-	@tests/setup/run.sh
+	@tools/setup/run.sh
 
 # tests/runner/parts.py lists the parts of check, test and nightly.
 .PHONY: check
@@ -60,9 +60,9 @@ demo: build ## Send a year of flights through a stream during reshards and check
 
 .PHONY: example
 example: build ## Run a whole application behind a stream: NAME=cards, clicks, logs, sentiment or weather
-	@tests/setup/packages.sh pipes
-	@[ "$(NAME)" != logs ] || tests/setup/packages.sh java
-	@cd tests && "$$(setup/python.sh requirements.txt)/bin/python" -m examples $(NAME)
+	@tools/setup/packages.sh pipes
+	@[ "$(NAME)" != logs ] || tools/setup/packages.sh java
+	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m examples $(NAME)
 
 .PHONY: sim
 sim: setup ## Simulate clusters with faults, one for each seed: SEEDS=1..1000
@@ -70,17 +70,17 @@ sim: setup ## Simulate clusters with faults, one for each seed: SEEDS=1..1000
 
 .PHONY: mutations
 mutations: setup ## Break the code on purpose, a patch at a time, and show which test notices (NAMES="a b" for some)
-	@tests/setup/packages.sh test
+	@tools/setup/packages.sh test
 	@tests/mutations/run $(NAMES)
 
 .PHONY: e2e
 e2e: build ## Test Anabranch on a new Kubernetes cluster, or on that of KUBECONFIG=FILE
-	@cd tests && CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" "$$(setup/python.sh requirements.txt)/bin/python" -m pytest e2e
+	@cd tests && CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m pytest e2e
 
 .PHONY: chaos
 chaos: build ## Inject every fault under load on a real cluster and check what clients saw (root; ARGS="--rounds 20 --seed 1")
-	@tests/setup/packages.sh cluster
-	@cd tests && python3 -m cluster build && "$$(setup/python.sh requirements.txt)/bin/python" -m e2e.chaos $(ARGS)
+	@tools/setup/packages.sh cluster
+	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m e2e.chaos $(ARGS)
 
 .PHONY: bench
 bench: build ## Compare all servers of this API on this machine (ARGS=--full for the long run)
@@ -88,14 +88,14 @@ bench: build ## Compare all servers of this API on this machine (ARGS=--full for
 
 .PHONY: bench-replicated
 bench-replicated: build ## Compare three replicas with one, NATS JetStream and Kafka on this machine (root; ARGS="--only nats,kafka")
-	@tests/setup/packages.sh cluster
-	@cd tests && python3 -m cluster build && "$$(setup/python.sh requirements.txt)/bin/python" -m bench.replicated $(ARGS)
+	@tools/setup/packages.sh cluster
+	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.replicated $(ARGS)
 
 .PHONY: bench-pipes
 bench-pipes: build ## Compare pipes with applications that use the Kinesis Client Library (ARGS="--only postgres")
-	@tests/setup/packages.sh pipes
-	@tests/setup/packages.sh java
-	@cd tests && "$$(setup/python.sh requirements.txt)/bin/python" -m bench.pipes $(ARGS)
+	@tools/setup/packages.sh pipes
+	@tools/setup/packages.sh java
+	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.pipes $(ARGS)
 
 .PHONY: autoscale-report
 autoscale-report: setup ## Compare the autoscaler with other rules and write its page (TRACES=FOLDER, ARGS=--seeds 1,2)
@@ -111,13 +111,13 @@ cluster-down: ## Remove the cluster and everything that it created on this machi
 
 .PHONY: image
 image: build ## Build an OCI image of the release binaries, without a container engine
-	@tests/setup/packages.sh cluster
-	@cd tests && python3 -m image
+	@tools/setup/packages.sh cluster
+	@cd tools && python3 -m image
 
 .PHONY: dist
 dist: build ## Make the packages of a release: ARCHS=amd64 leaves out arm64, which takes half an hour; ADDRESS=URL IMAGE=NAME
-	@tests/setup/packages.sh cluster
-	@cd tests && python3 -m dist $(or $(ARCHS),amd64 arm64) $(if $(ADDRESS),--address "$(ADDRESS)") $(if $(IMAGE),--image "$(IMAGE)")
+	@tools/setup/packages.sh cluster
+	@cd tools && python3 -m dist $(or $(ARCHS),amd64 arm64) $(if $(ADDRESS),--address "$(ADDRESS)") $(if $(IMAGE),--image "$(IMAGE)")
 
 .PHONY: screenshots
 screenshots: build ## Make the pictures of the console in the documentation, from a server under load (about 10 minutes)
@@ -130,7 +130,7 @@ docs: ## Check the links of the documentation and build the book into the cache
 .PHONY: fix
 fix: setup ## Format and apply what clippy can: writes to the sources
 	@cargo fmt --all
-	@tests/setup/ruff.sh --fix
+	@tools/setup/ruff.sh --fix
 	@$(CARGO) clippy --release --locked --workspace --all-targets --fix --allow-dirty --allow-staged
 
 .PHONY: generate

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 fresh=$(mktemp -d)
 trap 'rm -rf "$fresh"' EXIT
 # Of the whole workspace: with the features of one package alone, its dependencies would be compiled again.
-tests/setup/cargo.sh build --quiet --locked --workspace --bin crdgen
+tools/setup/cargo.sh build --quiet --locked --workspace --bin crdgen
 "${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}/debug/crdgen" "$fresh"
 
 failed=0

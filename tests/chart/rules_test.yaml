@@ -17,7 +17,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, stream: hot}
             exp_annotations:
               summary: Stream hot throttles 10% of its records
-              runbook: dataplane/docs/runbooks/throttling.md
+              runbook: docs/runbooks/throttling.md
               console: /console/streams/hot
 
   - name: consumers that are behind
@@ -33,7 +33,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, stream: s}
             exp_annotations:
               summary: Consumers of stream s are 59m 27s behind
-              runbook: dataplane/docs/runbooks/iterator-age.md
+              runbook: docs/runbooks/iterator-age.md
               console: /console/streams/s/consumers
 
   - name: a consumer that is behind, in one of two shards, and one that is not
@@ -50,7 +50,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, stream: s, consumer: slow}
             exp_annotations:
               summary: Consumer slow of stream s is 10m 0s behind
-              runbook: dataplane/docs/runbooks/consumer-lag.md
+              runbook: docs/runbooks/consumer-lag.md
               console: /console/streams/s/consumers
 
   - name: a consumer whose records expire soon, in one of two shards
@@ -66,7 +66,7 @@ tests:
           - exp_labels: {severity: critical, namespace: a, stream: s, consumer: slow}
             exp_annotations:
               summary: Consumer slow of stream s loses its oldest records in 3h 0m 0s
-              runbook: dataplane/docs/runbooks/records-expire.md
+              runbook: docs/runbooks/records-expire.md
               console: /console/streams/s/consumers
 
   - name: a pipe that has not worked for some minutes, and one that does
@@ -82,7 +82,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, pipe: stuck}
             exp_annotations:
               summary: 'Pipe stuck does not process its records: kubectl get pipe stuck shows why'
-              runbook: dataplane/docs/runbooks/pipe-not-ready.md
+              runbook: docs/runbooks/pipe-not-ready.md
               console: /console/pipes
 
   - name: what the autoscaler says of itself
@@ -99,7 +99,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, stream: s}
             exp_annotations:
               summary: One partition key of stream s exceeds the limit of a shard
-              runbook: dataplane/docs/runbooks/hot-key.md
+              runbook: docs/runbooks/hot-key.md
               console: /console/streams/s
       - {eval_time: 4m, alertname: AnabranchScalingLimited, exp_alerts: []}
       - eval_time: 6m
@@ -108,7 +108,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, stream: s}
             exp_annotations:
               summary: Stream s needs more shards than its limits allow
-              runbook: dataplane/docs/runbooks/scaling-limited.md
+              runbook: docs/runbooks/scaling-limited.md
               console: /console/streams/s/autoscaler
       - eval_time: 12m
         alertname: AnabranchPrometheusUnavailable
@@ -116,7 +116,7 @@ tests:
           - exp_labels: {severity: warning, namespace: a, pod: o-0}
             exp_annotations:
               summary: The autoscaler receives no metrics from Prometheus and reads them from the pods
-              runbook: dataplane/docs/runbooks/prometheus-unavailable.md
+              runbook: docs/runbooks/prometheus-unavailable.md
 
   - name: a disk below its reserve, one that is damaged, and puts that fail
     interval: 15s
@@ -132,7 +132,7 @@ tests:
           - exp_labels: {severity: critical, namespace: a, pod: shared-shards-1}
             exp_annotations:
               summary: The disk of shared-shards-1 returns corrupt data
-              runbook: dataplane/docs/runbooks/disk-corruption.md
+              runbook: docs/runbooks/disk-corruption.md
       - {eval_time: 1m, alertname: AnabranchStorageLow, exp_alerts: []}
       - eval_time: 4m
         alertname: AnabranchStorageLow
@@ -140,12 +140,12 @@ tests:
           - exp_labels: {severity: critical, namespace: a, pod: shared-shards-1}
             exp_annotations:
               summary: The disk of shared-shards-1 is almost full, so its shards refuse puts
-              runbook: dataplane/docs/runbooks/storage-low.md
+              runbook: docs/runbooks/storage-low.md
       - eval_time: 5m
         alertname: AnabranchPutsFailing
         exp_alerts:
           - exp_labels: {severity: critical, namespace: a, stream: s}
             exp_annotations:
               summary: Puts to stream s fail, because a shard has no leader
-              runbook: dataplane/docs/runbooks/puts-failing.md
+              runbook: docs/runbooks/puts-failing.md
               console: /console/streams/s

@@ -4,9 +4,9 @@
 #   test.sh [--update] [pytest's arguments]
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-"$here/../setup/packages.sh" cluster
-HELM=$("$here/../setup/helm.sh")
+"$here/../../tools/setup/packages.sh" cluster
+HELM=$("$here/../../tools/setup/helm.sh")
 export HELM PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$here/.."
-venv=$("$here/../setup/python.sh" "$here/requirements.txt")
+venv=$("$here/../../tools/setup/python.sh" "$here/requirements.txt")
 cd "$here"
 exec "$venv/bin/python" -m pytest -q -p no:cacheprovider --rootdir=. --confcutdir=. -c /dev/null "$@" .

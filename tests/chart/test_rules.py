@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 
 @pytest.fixture(scope="session")
 def promtool() -> Path:
-    done = subprocess.run([ROOT / "tests" / "setup" / "prometheus.sh"], check=True, capture_output=True, text=True)
+    done = subprocess.run([ROOT / "tools" / "setup" / "prometheus.sh"], check=True, capture_output=True, text=True)
     return Path(done.stdout.strip()) / "promtool"
 
 

@@ -2,3 +2,9 @@
 
 Standard library only, so that it runs before anything is installed.
 """
+
+import sys
+from pathlib import Path
+
+# For `image`, which writes the images of the nodes.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tools"))

@@ -153,6 +153,8 @@ def _version(module: Path, name: str) -> str:
 
 
 def _go() -> str:
-    """A Go that is new enough, as tests/setup/go.sh finds one."""
-    folder = subprocess.run([TESTS / "setup" / "go.sh", GO_NEEDED], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    """A Go that is new enough, as tools/setup/go.sh finds one."""
+    folder = subprocess.run(
+        [TESTS.parent / "tools" / "setup" / "go.sh", GO_NEEDED], check=True, stdout=subprocess.PIPE, text=True
+    ).stdout.strip()
     return shutil.which("go", path=folder) or f"{folder}/go"

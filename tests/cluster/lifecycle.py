@@ -11,7 +11,7 @@ from cluster import addons, binaries, certificates, cgroups, control_plane, imag
 from cluster.kubectl import Kubectl
 from cluster.state import State
 
-PACKAGES = Path(__file__).resolve().parent.parent / "setup" / "packages.sh"
+PACKAGES = Path(__file__).resolve().parents[2] / "tools" / "setup" / "packages.sh"
 
 
 def up(state: State, nodes: int) -> None:

@@ -20,7 +20,7 @@ from console.shop import Producer, Reader, Refuser, create_application
 from harness import kinesis as k
 from harness.server import Server
 
-IMAGES = Path(__file__).parents[2] / "dataplane/docs/images"
+IMAGES = Path(__file__).parents[2] / "docs/images"
 SIZE = {"width": 1280, "height": 860}
 MIB = 1 << 20
 # When the visitors of the shop come, and when some of them leave, in seconds.

@@ -2,8 +2,8 @@
 # The console in a browser: suite.sh [ARGUMENTS OF PYTEST…], or suite.sh --pictures for those of the documentation.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-setup/packages.sh console
-venv=$(setup/python.sh console/requirements.txt)
+../tools/setup/packages.sh console
+venv=$(../tools/setup/python.sh console/requirements.txt)
 export PYTHONPATH=$PWD PYTHONDONTWRITEBYTECODE=1
 [ "${1:-}" != --pictures ] || exec "$venv/bin/python" -m console.screenshots
 (cd ../dataplane/console/ui && npm run --silent check && npm run --silent test)

@@ -38,7 +38,7 @@ class Prometheus:
         }
         # JSON is YAML.
         (self.directory / "prometheus.yaml").write_text(json.dumps(configuration))
-        setup = subprocess.run([ROOT / "tests" / "setup" / "prometheus.sh"], check=True, stdout=subprocess.PIPE, text=True)
+        setup = subprocess.run([ROOT / "tools" / "setup" / "prometheus.sh"], check=True, stdout=subprocess.PIPE, text=True)
         options = ["--config.file=prometheus.yaml", "--storage.tsdb.path=data", f"--web.listen-address=127.0.0.1:{self.port}"]
         with (self.directory / "log").open("wb") as log:
             self.process = subprocess.Popen(

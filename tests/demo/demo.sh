@@ -3,8 +3,8 @@
 # Arguments go to the demo; `tests/demo/demo.sh --help` lists them.
 set -euo pipefail
 tests=$(cd "$(dirname "$0")/.." && pwd)
-venv=$("$tests/setup/python.sh" "$tests/requirements.txt")
-dataset=$("$tests/setup/dataset.sh" nycflights13)
+venv=$("$tests/../tools/setup/python.sh" "$tests/requirements.txt")
+dataset=$("$tests/../tools/setup/dataset.sh" nycflights13)
 
 cd "$tests"
 PYTHONDONTWRITEBYTECODE=1 exec "$venv/bin/python" -m demo --dataset "$dataset" "$@"

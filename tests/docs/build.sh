@@ -6,6 +6,6 @@ cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
 output=${1:-$cache/book}
 
 PYTHONDONTWRITEBYTECODE=1 python3 "$root/tests/docs/links.py" "$root"
-mdbook=$("$root/tests/setup/mdbook.sh")
-"$mdbook" build "$root/dataplane/docs" --dest-dir "$output"
+mdbook=$("$root/tools/setup/mdbook.sh")
+"$mdbook" build "$root/docs" --dest-dir "$output"
 echo "built $output/index.html"

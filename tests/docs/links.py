@@ -2,7 +2,7 @@
 """Check every Markdown file of the repository for dead links: `links.py ROOT`.
 
 A link must lead to a file that exists and to an anchor that its page has. A path in `code` that begins with a top-level folder
-must exist too. The pages in `dataplane/docs` are also a book: each must be listed in `SUMMARY.md`, and none may link to a file
+must exist too. The pages in `docs` are also a book: each must be listed in `SUMMARY.md`, and none may link to a file
 outside of the book, because the built book does not contain it.
 """
 
@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from urllib.parse import unquote
 
-BOOK = Path("dataplane/docs")
+BOOK = Path("docs")
 SUMMARY = BOOK / "SUMMARY.md"
 GENERATED = {"target", "node_modules"}
 
@@ -23,7 +23,7 @@ CODE = re.compile(r"`([^`\n]+)`")
 HEADING = re.compile(r"^#{1,6}\s+(.+?)\s*#*$", re.MULTILINE)
 LINK = re.compile(r"\]\(\s*<?([^)\s>]+)>?(?:\s+\"[^\"]*\")?\s*\)|<(?:a|img|source)\b[^>]*?\b(?:href|src|srcset)=\"([^\"]+)\"")
 ANCHOR = re.compile(r"<[a-z0-9]+\b[^>]*?\b(?:id|name)=\"([^\"]+)\"")
-REPOSITORY_PATH = re.compile(r"^(?:charts|crds|dataplane|operator|tests)/[\w./-]*$")
+REPOSITORY_PATH = re.compile(r"^(?:charts|crds|dataplane|docs|operator|tests|tools)/[\w./-]*$")
 
 
 def main(root: Path) -> int:

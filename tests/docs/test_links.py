@@ -10,7 +10,7 @@ SUMMARY = "- [Store](store.md)\n- [Raft](raft.md)\n"
 
 
 def errors(root: Path, page: str, **others: str) -> list[str]:
-    book = root / "dataplane" / "docs"
+    book = root / "docs"
     book.mkdir(parents=True, exist_ok=True)
     (root / "README.md").write_text(others.get("readme", ""))
     (book / "SUMMARY.md").write_text(others.get("summary", SUMMARY))
@@ -30,8 +30,8 @@ def errors(root: Path, page: str, **others: str) -> list[str]:
         "[a](https://example.com/missing.md)",
         "`[a](missing.md)`",
         "```\n[a](missing.md)\n```",
-        "`dataplane/docs/raft.md`",
-        "`dataplane/docs/{any}.md`",
+        "`docs/raft.md`",
+        "`docs/{any}.md`",
     ],
 )
 def test_accepts_a_live_link(tmp_path: Path, link: str) -> None:
@@ -53,22 +53,22 @@ def test_accepts_a_live_link(tmp_path: Path, link: str) -> None:
 def test_refuses_a_dead_link(tmp_path: Path, link: str, problem: str) -> None:
     found = errors(tmp_path, f"# Store\n\n{link}\n")
     assert len(found) == 1
-    assert found[0].startswith("dataplane/docs/store.md: ") and problem in found[0]
+    assert found[0].startswith("docs/store.md: ") and problem in found[0]
 
 
 def test_refuses_a_page_that_the_summary_does_not_list(tmp_path: Path) -> None:
     found = errors(tmp_path, "# Store\n", summary="- [Store](store.md)\n")
-    assert found == ["dataplane/docs/raft.md: not listed in dataplane/docs/SUMMARY.md"]
+    assert found == ["docs/raft.md: not listed in docs/SUMMARY.md"]
 
 
 def test_checks_pages_outside_of_the_book(tmp_path: Path) -> None:
-    assert errors(tmp_path, "# Store\n", readme="[a](dataplane/docs/store.md#store)") == []
-    found = errors(tmp_path, "# Store\n", readme="[a](dataplane/docs/missing.md)")
-    assert found == ["README.md: the link dataplane/docs/missing.md leads to no file"]
+    assert errors(tmp_path, "# Store\n", readme="[a](docs/store.md#store)") == []
+    found = errors(tmp_path, "# Store\n", readme="[a](docs/missing.md)")
+    assert found == ["README.md: the link docs/missing.md leads to no file"]
 
 
 def test_refuses_a_readme_in_the_book(tmp_path: Path) -> None:
-    (tmp_path / "dataplane" / "docs").mkdir(parents=True)
-    (tmp_path / "dataplane" / "docs" / "README.md").write_text("# Book\n")
+    (tmp_path / "docs").mkdir(parents=True)
+    (tmp_path / "docs" / "README.md").write_text("# Book\n")
     found = errors(tmp_path, "# Store\n", summary=SUMMARY + "- [Book](README.md)\n")
-    assert found == ["dataplane/docs/SUMMARY.md: the link README.md is dead in the built book: name the page index.md"]
+    assert found == ["docs/SUMMARY.md: the link README.md is dead in the built book: name the page index.md"]

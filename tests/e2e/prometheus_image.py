@@ -13,7 +13,7 @@ NAME = "localhost/prometheus:debian"
 
 
 def build(target: Path) -> None:
-    found = subprocess.run([ROOT / "tests" / "setup" / "prometheus.sh"], check=True, stdout=subprocess.PIPE, text=True)
+    found = subprocess.run([ROOT / "tools" / "setup" / "prometheus.sh"], check=True, stdout=subprocess.PIPE, text=True)
     program = Path(found.stdout.strip()) / "prometheus"
     files = [
         File("/bin/prometheus", program, mode=0o755),

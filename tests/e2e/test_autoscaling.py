@@ -1,6 +1,6 @@
 """Stories of autoscaling: a real Prometheus scrapes the pods, an SDK puts, and shards follow.
 
-What they measure is printed (`-rA`, or `pytest -s`) and kept in dataplane/docs/autoscaling-evaluation.md; it is not asserted,
+What they measure is printed (`-rA`, or `pytest -s`) and kept in docs/autoscaling-evaluation.md; it is not asserted,
 since the machine is shared.
 """
 

@@ -179,7 +179,9 @@ class Store:
         self.port = free_port()
 
     def start(self) -> None:
-        program = subprocess.run([TESTS / "setup/versitygw.sh"], check=True, capture_output=True, text=True).stdout.strip()
+        program = subprocess.run(
+            [TESTS / "../tools/setup/versitygw.sh"], check=True, capture_output=True, text=True
+        ).stdout.strip()
         command = [program, "--port", f"127.0.0.1:{self.port}", "--access", "access", "--secret", "secret", "posix"]
         with (self.directory / "log").open("ab") as log:
             self.process = subprocess.Popen([*command, str(self.folder)], stdout=log, stderr=log)

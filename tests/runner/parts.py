@@ -50,11 +50,11 @@ class Part:
 DOCUMENTS = ":(exclude)*.md"
 RUST = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo", "crds", "dataplane", DOCUMENTS)
 WORKSPACE = (*RUST, "operator", "clippy.toml", "tests/autoscale", "tests/bench", "tests/simulation")
-HARNESS = ("tests/conftest.py", "tests/pytest.ini", "tests/requirements.txt", "tests/harness", "tests/setup")
+HARNESS = ("tests/conftest.py", "tests/pytest.ini", "tests/requirements.txt", "tests/harness", "tools/setup")
 SERVER = (*RUST, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**", *HARNESS)
-KUBERNETES = (*SERVER, "operator", "charts", "tests/cluster", "tests/image")
+KUBERNETES = (*SERVER, "operator", "charts", "tests/cluster", "tools/image")
 # The packages contain documents, which are tests too.
-PACKAGED = ("Cargo.toml", "Cargo.lock", "crds", "dataplane", ":(exclude)dataplane/docs", "operator", "charts", "LICENSE")
+PACKAGED = ("Cargo.toml", "Cargo.lock", "crds", "dataplane", "operator", "charts", "LICENSE")
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
 BUILT = ("python", "build")
 
@@ -73,31 +73,31 @@ SECOND_CLUSTER = "cluster/test_cluster.py::test_second_cluster_comes_up_beside_a
 
 PARTS = (
     check("format", "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
-    check("format-python", "tests/setup/ruff.sh", "*.py", "tests/ruff.toml", "tests/requirements.txt", needs=("python",)),
+    check("format-python", "tools/setup/ruff.sh", "*.py", "ruff.toml", "tests/requirements.txt", needs=("python",)),
     check("boundaries", "tests/boundaries/crates.py", "*.rs", "*.toml", "tests/boundaries"),
     check("dependencies", "tests/boundaries/deny.sh", "*.toml", "Cargo.lock", "tests/boundaries"),
-    check("links", "tests/setup/pytest.sh 0 docs; tests/docs/links.py .", "*.md", "*.svg", "tests/docs", needs=("python",)),
-    check("runner", "tests/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
+    check("links", "tools/setup/pytest.sh 0 docs; tests/docs/links.py .", "*.md", "*.svg", "tests/docs", needs=("python",)),
+    check("runner", "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
     check("mutations-apply", "tests/mutations/run --check", *RUST, "operator", "tests/mutations"),
-    Part("python", "tests/setup/packages.sh test && tests/setup/python.sh tests/requirements.txt"),
-    Part("rocksdb", "tests/setup/packages.sh build && tests/setup/rocksdb.sh"),
+    Part("python", "tools/setup/packages.sh test && tools/setup/python.sh tests/requirements.txt"),
+    Part("rocksdb", "tools/setup/packages.sh build && tools/setup/rocksdb.sh"),
     Part("build", "make build", needs=("rocksdb",)),
-    Part("kubernetes", "tests/setup/packages.sh cluster && cd tests && python3 -m cluster build"),
+    Part("kubernetes", "tools/setup/packages.sh cluster && cd tests && python3 -m cluster build"),
     # The longest parts first.
     Part(
         "cluster",
-        f"tests/setup/pytest.sh 2 image cluster e2e --deselect {SECOND_CLUSTER}",
+        f"tools/setup/pytest.sh 2 cluster e2e --deselect {SECOND_CLUSTER}",
         Lane.CLUSTER,
         (*KUBERNETES, "tests/e2e"),
         (*BUILT, "kubernetes"),
     ),
-    Part("durability", "tests/setup/pytest.sh 4 durability", Lane.WAITING, (*SERVER, "tests/durability", "tests/bench"), BUILT),
+    Part("durability", "tools/setup/pytest.sh 4 durability", Lane.WAITING, (*SERVER, "tests/durability", "tests/bench"), BUILT),
     Part("java", "tests/api/java/test.sh", Lane.WAITING, (*SERVER, "tests/api/java"), BUILT, "sdks"),
-    Part("api", "tests/setup/pytest.sh 4 harness api/python", Lane.WAITING, (*SERVER, "tests/api/python"), BUILT),
+    Part("api", "tools/setup/pytest.sh 4 harness api/python", Lane.WAITING, (*SERVER, "tests/api/python"), BUILT),
     Part(
         "pipes",
-        "tests/setup/packages.sh pipes && tests/setup/packages.sh java && tests/setup/versitygw.sh && "
-        "tests/setup/pytest.sh 3 pipes examples",
+        "tools/setup/packages.sh pipes && tools/setup/packages.sh java && tools/setup/versitygw.sh && "
+        "tools/setup/pytest.sh 3 pipes examples",
         Lane.WAITING,
         (*SERVER, "tests/pipes", "tests/examples"),
         BUILT,
@@ -105,15 +105,15 @@ PARTS = (
     Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT),
     Part(
         "dist",
-        "tests/setup/packages.sh cluster && tests/setup/pytest.sh 2 dist",
+        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 2 packages",
         Lane.WAITING,
-        (*PACKAGED, *HARNESS, "tests/dist", "tests/image"),
+        (*PACKAGED, *HARNESS, "tests/packages", "tools/dist", "tools/image"),
         BUILT,
         nightly=True,
     ),
     Part(
         "dashboards",
-        "tests/setup/packages.sh cluster && tests/setup/pytest.sh 0 dashboards",
+        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 dashboards",
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards"),
         (*BUILT, "kubernetes"),
@@ -130,19 +130,19 @@ PARTS = (
         "chart",
         "tests/chart/test.sh",
         Lane.WAITING,
-        ("charts", "crds", "tests/chart", "tests/cluster", "tests/setup"),
+        ("charts", "crds", "tests/chart", "tests/cluster", "tools/setup"),
         ("kubernetes",),
     ),
     check("generated", "tests/boundaries/generated.sh", "Cargo.lock", "crds", "charts", needs=("rocksdb",)),
-    check("lints", f"tests/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
-    check("unit", "tests/setup/unit.sh", *WORKSPACE, needs=("rocksdb", "python")),
+    check("lints", f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
+    check("unit", "tools/setup/unit.sh", *WORKSPACE, needs=("rocksdb", "python")),
     Part("simulation", "tests/simulation/run", inputs=(*RUST, "tests/simulation"), needs=("rocksdb",)),
     # The tests' own Kubernetes: what a fault does to it, and that it leaves nothing behind on the machine.
     Part(
         "cluster-faults",
-        "ANABRANCH_NIGHTLY=1 tests/setup/pytest.sh 0 cluster",
+        "ANABRANCH_NIGHTLY=1 tools/setup/pytest.sh 0 cluster",
         Lane.ALONE,
-        ("tests/cluster", "tests/image", "tests/harness", "tests/setup"),
+        ("tests/cluster", "tools/image", "tests/harness", "tools/setup"),
         (*BUILT, "kubernetes"),
         local=True,
     ),

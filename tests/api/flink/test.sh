@@ -2,7 +2,7 @@
 # Flink with its official Kinesis connector, on a Flink cluster of its own. Arguments go to Maven.
 set -euo pipefail
 cd "$(dirname "$0")"
-setup=$(cd ../../setup && pwd)
+setup=$(cd ../../../tools/setup && pwd)
 
 "$setup/packages.sh" java
 

@@ -3,7 +3,7 @@
 #   tests/api/java/test.sh -Dtest=KclTest
 set -euo pipefail
 cd "$(dirname "$0")"
-setup=$(cd ../../setup && pwd)
+setup=$(cd ../../../tools/setup && pwd)
 
 "$setup/packages.sh" java
 

@@ -4,7 +4,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tests=$(cd "$here/../.." && pwd)
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
-venv=$("$tests/setup/python.sh" "$here/requirements.txt")
+venv=$("$tests/../tools/setup/python.sh" "$here/requirements.txt")
 
 version=$(sed -n 's/^moto==//p' "$here/requirements.txt")
 source=$cache/moto/moto-$version

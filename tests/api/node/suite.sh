@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
-PATH="$(../../setup/node.sh):$PATH"
+PATH="$(../../../tools/setup/node.sh):$PATH"
 
 modules="$cache/node/$(sha256sum package.json package-lock.json | sha256sum | cut -c1-16)"
 if [ ! -e "$modules/.complete" ]; then
@@ -15,4 +15,4 @@ if [ ! -e "$modules/.complete" ]; then
 fi
 ln --symbolic --force --no-dereference "$modules/node_modules" node_modules
 
-exec ../../setup/with-server.sh -- node --test --test-reporter=spec kinesis.test.js
+exec ../../../tools/setup/with-server.sh -- node --test --test-reporter=spec kinesis.test.js

@@ -5,4 +5,4 @@ cd "$(dirname "$0")"
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
 export CARGO_TARGET_DIR=$cache/sdk-rust
 cargo test --locked --quiet --no-run
-exec ../../setup/with-server.sh -- cargo test --locked --test kinesis
+exec ../../../tools/setup/with-server.sh -- cargo test --locked --test kinesis

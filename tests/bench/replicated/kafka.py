@@ -28,7 +28,7 @@ def install(cache: Path) -> str:
     """The class path, fetched once for each version."""
     folder = cache / "peers" / f"kafka-{VERSION}"
     if not (folder / ".complete").exists():
-        subprocess.run([LOAD.parents[2] / "setup" / "packages.sh", "java"], check=True)
+        subprocess.run([LOAD.parents[3] / "tools" / "setup" / "packages.sh", "java"], check=True)
         print(f"bench: fetching Kafka {VERSION} with Maven (a minute, once)", file=sys.stderr)
         shutil.rmtree(folder, ignore_errors=True)
         command = ["mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "--file", str(LOAD / "pom.xml")]

@@ -27,7 +27,9 @@ WORK = {
 def install(cache: Path) -> Path:
     """The folder of the server and of the load, compiled once for each version and source."""
     folder = cache / "peers" / f"nats-{VERSION}"
-    go = subprocess.run([LOAD.parents[2] / "setup" / "go.sh", "1.26"], check=True, stdout=subprocess.PIPE, text=True).stdout
+    go = subprocess.run(
+        [LOAD.parents[3] / "tools" / "setup" / "go.sh", "1.26"], check=True, stdout=subprocess.PIPE, text=True
+    ).stdout
     env = {**os.environ, "PATH": f"{go.strip()}:{os.environ['PATH']}", "GOBIN": str(folder)}
     env |= {"GOMODCACHE": str(cache / "go/modules"), "GOCACHE": str(cache / "go/build"), "GOFLAGS": "-mod=readonly"}
     if not (folder / "nats-server").exists():

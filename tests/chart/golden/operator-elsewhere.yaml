@@ -227,7 +227,7 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'Stream {{ $labels.stream }} throttles {{ $value | humanizePercentage }} of its records'
-              runbook: dataplane/docs/runbooks/throttling.md
+              runbook: docs/runbooks/throttling.md
               console: '/console/streams/{{ $labels.stream }}'
           - alert: AnabranchIteratorAge
             expr: stream:anabranch_iterator_age_seconds:p99 > 300
@@ -235,7 +235,7 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'Consumers of stream {{ $labels.stream }} are {{ $value | humanizeDuration }} behind'
-              runbook: dataplane/docs/runbooks/iterator-age.md
+              runbook: docs/runbooks/iterator-age.md
               console: '/console/streams/{{ $labels.stream }}/consumers'
           - alert: AnabranchConsumerLag
             expr: max by (namespace, stream, consumer) (anabranch_consumer_lag_seconds) > 300
@@ -243,7 +243,7 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'Consumer {{ $labels.consumer }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind'
-              runbook: dataplane/docs/runbooks/consumer-lag.md
+              runbook: docs/runbooks/consumer-lag.md
               console: '/console/streams/{{ $labels.stream }}/consumers'
           - alert: AnabranchRecordsExpire
             expr: min by (namespace, stream, consumer) (anabranch_consumer_expiry_seconds) < 4 * 3600
@@ -251,7 +251,7 @@ data:
             labels: {severity: critical}
             annotations:
               summary: 'Consumer {{ $labels.consumer }} of stream {{ $labels.stream }} loses its oldest records in {{ $value | humanizeDuration }}'
-              runbook: dataplane/docs/runbooks/records-expire.md
+              runbook: docs/runbooks/records-expire.md
               console: '/console/streams/{{ $labels.stream }}/consumers'
           - alert: AnabranchPipeNotReady
             expr: max by (namespace, pipe) (anabranch_pipe_ready) == 0
@@ -259,7 +259,7 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'Pipe {{ $labels.pipe }} does not process its records: kubectl get pipe {{ $labels.pipe }} shows why'
-              runbook: dataplane/docs/runbooks/pipe-not-ready.md
+              runbook: docs/runbooks/pipe-not-ready.md
               console: '/console/pipes'
           - alert: AnabranchHotKey
             expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
@@ -267,7 +267,7 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'One partition key of stream {{ $labels.stream }} exceeds the limit of a shard'
-              runbook: dataplane/docs/runbooks/hot-key.md
+              runbook: docs/runbooks/hot-key.md
               console: '/console/streams/{{ $labels.stream }}'
           - alert: AnabranchScalingLimited
             expr: max by (namespace, stream) (anabranch_autoscaler_limited) > 0
@@ -275,7 +275,7 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'Stream {{ $labels.stream }} needs more shards than its limits allow'
-              runbook: dataplane/docs/runbooks/scaling-limited.md
+              runbook: docs/runbooks/scaling-limited.md
               console: '/console/streams/{{ $labels.stream }}/autoscaler'
           - alert: AnabranchPrometheusUnavailable
             expr: increase(anabranch_autoscaler_prometheus_failures_total[5m]) > 10
@@ -283,27 +283,27 @@ data:
             labels: {severity: warning}
             annotations:
               summary: 'The autoscaler receives no metrics from Prometheus and reads them from the pods'
-              runbook: dataplane/docs/runbooks/prometheus-unavailable.md
+              runbook: docs/runbooks/prometheus-unavailable.md
           - alert: AnabranchStorageLow
             expr: max by (namespace, pod, instance) (anabranch_store_low) > 0
             for: 1m
             labels: {severity: critical}
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards refuse puts'
-              runbook: dataplane/docs/runbooks/storage-low.md
+              runbook: docs/runbooks/storage-low.md
           - alert: AnabranchDiskCorruption
             expr: max by (namespace, pod, instance) (anabranch_store_damaged_entries) > 0
             labels: {severity: critical}
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} returns corrupt data'
-              runbook: dataplane/docs/runbooks/disk-corruption.md
+              runbook: docs/runbooks/disk-corruption.md
           - alert: AnabranchPutsFailing
             expr: sum by (namespace, stream) (rate(anabranch_stream_put_failed_records_total[2m])) > 0
             for: 2m
             labels: {severity: critical}
             annotations:
               summary: 'Puts to stream {{ $labels.stream }} fail, because a shard has no leader'
-              runbook: dataplane/docs/runbooks/puts-failing.md
+              runbook: docs/runbooks/puts-failing.md
               console: '/console/streams/{{ $labels.stream }}'
 ---
 # Source: anabranch/templates/gateway/rbac.yaml

@@ -84,25 +84,41 @@ def main():
         vector("an empty body", v4, pairs=target("ListStreams")),
         vector("a session token", v4, pairs=target("PutRecord"), body=put, token="FwoGZXIvYXdzEBY+/a=="),
         vector("a port in the host", v4, pairs=target("ListStreams"), body=b"{}", host="127.0.0.1:4567"),
-        vector("blanks in header values", v4, body=b"{}",
-               pairs=target("ListStreams") + [("My-Header1", "   a   b   c  "), ("My-Header2", '"a   b   c"')]),
-        vector("a header given twice", v4, body=b"{}",
-               pairs=target("ListStreams") + [("My-Header1", "value4"), ("My-Header1", "value1")]),
+        vector(
+            "blanks in header values",
+            v4,
+            body=b"{}",
+            pairs=target("ListStreams") + [("My-Header1", "   a   b   c  "), ("My-Header2", '"a   b   c"')],
+        ),
+        vector(
+            "a header given twice",
+            v4,
+            body=b"{}",
+            pairs=target("ListStreams") + [("My-Header1", "value4"), ("My-Header1", "value1")],
+        ),
         vector("a query string", v4, "GET", query="Param2=value2&Param1=value1&Param1=value0"),
-        vector("reserved characters in the query string", v4, "GET",
-               query="a%20b=c%2Fd%3D%26&%E1%88%B4=bar&empty=&tilde=~-_.&plus=%2B"),
+        vector(
+            "reserved characters in the query string",
+            v4,
+            "GET",
+            query="a%20b=c%2Fd%3D%26&%E1%88%B4=bar&empty=&tilde=~-_.&plus=%2B",
+        ),
         vector("a path to encode again", v4, "GET", path="/documents%20and%20settings/%E1%88%B4"),
         vector("a path to normalise", v4, "GET", path="//foo/.//bar/../baz/"),
         vector("a path of dots", v4, "GET", path="/foo/.."),
         vector("a presigned request", query_v4, pairs=target("ListStreams"), body=b"{}"),
-        vector("a presigned request with a session token", query_v4, "GET", token="FwoGZXIvYXdzEBY+/a==",
-               query="Action=List%20Streams"),
+        vector(
+            "a presigned request with a session token",
+            query_v4,
+            "GET",
+            token="FwoGZXIvYXdzEBY+/a==",
+            query="Action=List%20Streams",
+        ),
         vector("a body that is not signed", UnsignedPayload, pairs=target("PutRecord") + unsigned, body=put),
         vector("a streamed body that is not signed", UnsignedPayload, pairs=target("PutRecord") + streaming, body=put),
         vector("another service", v4, "GET", host="example.amazonaws.com", service="service"),
     ]
-    document = {"access_key_id": KEY_ID, "secret": SECRET, "region": "us-east-1", "now": "20150830T123600Z",
-                "vectors": vectors}
+    document = {"access_key_id": KEY_ID, "secret": SECRET, "region": "us-east-1", "now": "20150830T123600Z", "vectors": vectors}
     path = pathlib.Path(__file__).with_name("vectors.json")
     path.write_text(json.dumps(document, indent=1, ensure_ascii=True) + "\n")
 

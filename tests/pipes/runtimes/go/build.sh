@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
-PATH="$(../../../setup/go.sh 1.26):$PATH"
+PATH="$(../../../../tools/setup/go.sh 1.26):$PATH"
 export GOMODCACHE=$cache/go/modules GOCACHE=$cache/go/build GOFLAGS=-mod=readonly
 go build -o "$cache/runtimes/go" . >&2
 echo "$cache/runtimes/go"

@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
-PATH="$(../../../setup/node.sh 22):$PATH"
+PATH="$(../../../../tools/setup/node.sh 22):$PATH"
 
 modules="$cache/node/$(sha256sum package.json package-lock.json | sha256sum | cut -c1-16)"
 if [ ! -e "$modules/.complete" ]; then

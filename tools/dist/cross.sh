@@ -6,9 +6,9 @@ cd "$(dirname "$0")/../.."
 target=aarch64-unknown-linux-gnu
 tools=aarch64-linux-gnu
 
-tests/setup/packages.sh dist >&2
+tools/setup/packages.sh dist >&2
 rustup target add "$target" >&2
-ROCKSDB_LIB_DIR=$(tests/setup/rocksdb.sh "$target")
+ROCKSDB_LIB_DIR=$(tools/setup/rocksdb.sh "$target")
 export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 export CARGO_TARGET_DIR=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target-arm64
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=$tools-gcc

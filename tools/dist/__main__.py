@@ -13,7 +13,6 @@ from pathlib import Path
 
 from dist import archive, chart, deb, dependencies, npm, wheel
 from dist.release import ARCHITECTURES, ROOT, Program, Release, native, program
-from harness.server import binary
 from image import anabranch
 
 
@@ -31,7 +30,7 @@ def main() -> None:
         shutil.rmtree(options.target, ignore_errors=True)
         options.target.mkdir(parents=True)
         release = Release(
-            options.target, Path(scratch), Path(binary()), options.address.rstrip("/"), options.image, options.compression
+            options.target, Path(scratch), anabranch.release_binary(), options.address.rstrip("/"), options.image, options.compression
         )
         _build(release, programs)
     packages = sorted(options.target.iterdir())
@@ -44,10 +43,10 @@ def main() -> None:
 
 def _built(architecture: str) -> Path:
     if architecture == native():
-        return Path(binary())
+        return anabranch.release_binary()
     if architecture != "arm64":
         raise SystemExit(f"dist: this machine cannot build for {architecture}")
-    done = subprocess.run([ROOT / "tests/dist/cross.sh"], check=True, stdout=subprocess.PIPE, text=True)
+    done = subprocess.run([ROOT / "tools/dist/cross.sh"], check=True, stdout=subprocess.PIPE, text=True)
     return Path(done.stdout.strip()) / "anabranch"
 
 
@@ -70,7 +69,7 @@ def _build(release: Release, programs: list[Program]) -> None:
 
 def _build_image(release: Release, native_program: Program) -> None:
     name = f"anabranch-{release.version}-image-linux-{native_program.architecture.name}.tar"
-    anabranch.build(release.target / name, Path(binary()).parent)
+    anabranch.build(release.target / name, anabranch.release_binary().parent)
 
 
 if __name__ == "__main__":

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from dist.conftest import TESTS, knows_kubectl
 from dist.release import FILES
+from packages.conftest import TESTS, knows_kubectl
 
 (EXAMPLE,) = re.findall(r"```js\n(import [^`]*?test\(.*?)```", (FILES / "npm/README.md").read_text(), re.DOTALL)
 
@@ -32,7 +32,7 @@ console.log((await startServer()).endpoint);
 def project(package, tmp_path_factory) -> Path:
     """A project with the packages. Node.js finds the test runners in the folder above."""
     above = tmp_path_factory.mktemp("npm")
-    modules = subprocess.run([TESTS / "dist/node/install.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    modules = subprocess.run([TESTS / "packages/node/install.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     (above / "node_modules").symlink_to(modules)
     project = above / "project"
     project.mkdir()
@@ -44,7 +44,7 @@ def project(package, tmp_path_factory) -> Path:
 
 def variables(project: Path) -> dict[str, str]:
     """With the commands of the project, of the test runners, and of Node.js."""
-    node = subprocess.run([TESTS / "setup/node.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    node = subprocess.run([TESTS / "../tools/setup/node.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     path = [f"{project}/node_modules/.bin", f"{project.parent}/node_modules/.bin", node, os.environ["PATH"]]
     return {**os.environ, "PATH": ":".join(path)}
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from dist.conftest import TESTS, make
+from packages.conftest import TESTS, make
 
 
 def test_checksums(packages):
@@ -40,7 +40,7 @@ def test_bill_of_materials_lists_what_is_linked(package):
 
 
 def test_chart_names_the_published_image(package):
-    helm = subprocess.run([TESTS / "setup/helm.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    helm = subprocess.run([TESTS / "../tools/setup/helm.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     (chart,) = [path for path in package("anabranch.yaml").parent.glob("anabranch-*.tgz") if "npm" not in path.name]
     rendered = subprocess.run(
         [helm, "template", "it", chart, "--kube-version", "1.30.0"], check=True, stdout=subprocess.PIPE, text=True

@@ -2,8 +2,8 @@
 # pytest with what the tests need: pytest.sh WORKERS ARGUMENTS…
 # ONLY=NAME runs only the tests whose name contains NAME, in this process.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-venv=$(setup/python.sh requirements.txt)
+cd "$(dirname "$0")/../../tests"
+venv=$(../tools/setup/python.sh requirements.txt)
 workers=$1
 shift
 if [ -n "${ONLY:-}" ]; then

@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
-PATH="$(../../setup/node.sh):$PATH"
+PATH="$(../../../tools/setup/node.sh):$PATH"
 
 folder="$cache/node/$(sha256sum package.json | cut -c1-16)"
 if [ ! -e "$folder/.complete" ]; then

@@ -6,6 +6,7 @@ with Debian.
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import tempfile
@@ -31,6 +32,13 @@ def version() -> str:
 
 def name() -> str:
     return f"localhost/anabranch:{version()}"
+
+
+def release_binary() -> Path:
+    """`anabranch` as `make build` builds it. The other binaries are beside it."""
+    cache = Path(os.environ.get("ANABRANCH_CACHE") or Path.home() / ".cache" / "anabranch")
+    target = Path(os.environ.get("CARGO_TARGET_DIR") or cache / "target")
+    return Path(os.environ.get("ANABRANCH_BIN") or target / "release" / "anabranch")
 
 
 def build(target: Path, built: Path) -> tuple[str, str]:
@@ -66,7 +74,7 @@ def _strip(program: Path, scratch: Path) -> Path:
 def _base(programs: list[Path]) -> Layer:
     files = debian.libraries(*programs)
     if not CERTIFICATES.exists() or not TIME_ZONES.is_dir():
-        raise SystemExit("image: ca-certificates and tzdata are missing; `tests/setup/packages.sh cluster` installs them")
+        raise SystemExit("image: ca-certificates and tzdata are missing; `tools/setup/packages.sh cluster` installs them")
     files += [File(str(CERTIFICATES), CERTIFICATES), *debian.tree(TIME_ZONES)]
     told = debian.provenance([file for file in files if not file.path.startswith(f"{TIME_ZONES}/")])
     told += debian.provenance([File(str(TIME_ZONES / "UTC"), TIME_ZONES / "Etc" / "UTC")])

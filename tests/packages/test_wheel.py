@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from dist.conftest import knows_kubectl
 from dist.release import FILES
+from packages.conftest import knows_kubectl
 
 EXAMPLES = re.findall(r"```python\n(.*?)```", (FILES / "python/README.md").read_text(), re.DOTALL)
 

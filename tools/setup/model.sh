@@ -3,7 +3,7 @@
 # A botocore that happens to be on the machine may be years old.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-venv=$(tests/setup/python.sh tests/requirements.txt)
+venv=$(tools/setup/python.sh tests/requirements.txt)
 "$venv/bin/python" - <<'PYTHON'
 import pathlib, botocore
 folder = pathlib.Path(botocore.__file__).parent / "data/kinesis/2013-12-02"

@@ -19,7 +19,7 @@ TESTS = Path(__file__).parent.parent
 
 def make(target: Path) -> Path:
     command = [sys.executable, "-m", "dist", native(), "--compression", "0", "--image", "registry.example.com/anabranch"]
-    subprocess.run([*command, "--target", target], cwd=TESTS, check=True)
+    subprocess.run([*command, "--target", target], cwd=TESTS.parent / "tools", check=True)
     return target
 
 

@@ -6,7 +6,7 @@
 #   make nightly   every test at full length
 #   make fix       the only target that writes to the sources
 #
-# Everything that is built or downloaded goes to one cache, so that a fresh clone does not compile RocksDB again.
+# Everything that is built or downloaded goes to one cache, so that a fresh clone compiles nothing again.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -16,7 +16,12 @@ MAKEFLAGS += --no-print-directory
 
 export ANABRANCH_CACHE ?= $(HOME)/.cache/anabranch
 export CARGO_TARGET_DIR ?= $(ANABRANCH_CACHE)/target
-export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/release/anabranch
+
+# The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=release chooses it for any target.
+PROFILE = dev
+build nightly bench bench-replicated bench-pipes image dist: PROFILE = release
+export ANABRANCH_PROFILE = $(PROFILE)
+export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,release)/anabranch
 
 .PHONY: help
 help: ## Show this list
@@ -30,15 +35,22 @@ setup: ## Install what a build needs (Debian packages; says so first)
 # cargo with the RocksDB of the cache, and with the pages of the console.
 CARGO = tools/setup/cargo.sh
 
+# With the profile of the target that needs them.
+.PHONY: binaries
+binaries: setup
+	@tools/setup/build.sh $(PROFILE)
+	@echo "built $(ANABRANCH_BIN) with the $(PROFILE) profile"
+
 .PHONY: build
-build: setup ## Build the programs that the tests need
-	@$(CARGO) build --release --locked --package anabranch --package anabranch-operator --package anabranch-bench
-	@echo "built $(ANABRANCH_BIN)"
+build: binaries ## Build the binaries with the release profile and a static RocksDB
+
+.PHONY: dev
+dev: binaries ## Build the binaries with the dev profile, as the tests use them
 
 .PHONY: run
-run: setup ## Build, start on 127.0.0.1:4567, print what to type next
-	@[ -e "$(ANABRANCH_BIN)" ] || echo "setup: compiling Anabranch, once; this usually takes 10 to 25 minutes on two cores"
-	@$(CARGO) build --release --locked --package anabranch
+run: setup ## Build with the dev profile, start on 127.0.0.1:4567, print what to type next (PROFILE=release)
+	@[ -e "$(ANABRANCH_BIN)" ] || echo "setup: compiling Anabranch, once; README.md says how long this takes"
+	@tools/setup/build.sh $(PROFILE) anabranch anabranch-bench
 	@tools/setup/run.sh
 
 # tests/runner/parts.py lists the parts of check, test and nightly.
@@ -55,11 +67,11 @@ nightly: setup ## Every test at full length, more seeds and more chaos (some hou
 	@tests/run --nightly $(PART)
 
 .PHONY: demo
-demo: build ## Send a year of flights through a stream during reshards and check every record
+demo: binaries ## Send a year of flights through a stream during reshards and check every record
 	@tests/demo/demo.sh
 
 .PHONY: example
-example: build ## Run a whole application behind a stream: NAME=cards, clicks, logs, sentiment or weather
+example: binaries ## Run a whole application behind a stream: NAME=cards, clicks, logs, sentiment or weather
 	@tools/setup/packages.sh pipes
 	@[ "$(NAME)" != logs ] || tools/setup/packages.sh java
 	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m examples $(NAME)
@@ -74,25 +86,25 @@ mutations: setup ## Break the code on purpose, a patch at a time, and show which
 	@tests/mutations/run $(NAMES)
 
 .PHONY: e2e
-e2e: build ## Test Anabranch on a new Kubernetes cluster, or on that of KUBECONFIG=FILE
+e2e: binaries ## Test Anabranch on a new Kubernetes cluster, or on that of KUBECONFIG=FILE
 	@cd tests && CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m pytest e2e
 
 .PHONY: chaos
-chaos: build ## Inject every fault under load on a real cluster and check what clients saw (root; ARGS="--rounds 20 --seed 1")
+chaos: binaries ## Inject every fault under load on a real cluster and check what clients saw (root; ARGS="--rounds 20 --seed 1")
 	@tools/setup/packages.sh cluster
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m e2e.chaos $(ARGS)
 
 .PHONY: bench
-bench: build ## Compare all servers of this API on this machine (ARGS=--full for the long run)
+bench: binaries ## Compare all servers of this API on this machine (ARGS=--full for the long run)
 	@tests/bench/run $(ARGS)
 
 .PHONY: bench-replicated
-bench-replicated: build ## Compare three replicas with one, NATS JetStream and Kafka on this machine (root; ARGS="--only nats,kafka")
+bench-replicated: binaries ## Compare three replicas with one, NATS JetStream and Kafka on this machine (root; ARGS="--only nats,kafka")
 	@tools/setup/packages.sh cluster
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.replicated $(ARGS)
 
 .PHONY: bench-pipes
-bench-pipes: build ## Compare pipes with applications that use the Kinesis Client Library (ARGS="--only postgres")
+bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Client Library (ARGS="--only postgres")
 	@tools/setup/packages.sh pipes
 	@tools/setup/packages.sh java
 	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.pipes $(ARGS)
@@ -110,17 +122,17 @@ cluster-down: ## Remove the cluster and everything that it created on this machi
 	@cd tests && python3 -m cluster down
 
 .PHONY: image
-image: build ## Build an OCI image of the release binaries, without a container engine
+image: binaries ## Build an OCI image of the release binaries, without a container engine
 	@tools/setup/packages.sh cluster
 	@cd tools && python3 -m image
 
 .PHONY: dist
-dist: build ## Make the packages of a release: ARCHS=amd64 leaves out arm64, which takes half an hour; ADDRESS=URL IMAGE=NAME
+dist: binaries ## Make the packages of a release: ARCHS=amd64 leaves out arm64, which takes half an hour; ADDRESS=URL IMAGE=NAME
 	@tools/setup/packages.sh cluster
 	@cd tools && python3 -m dist $(or $(ARCHS),amd64 arm64) $(if $(ADDRESS),--address "$(ADDRESS)") $(if $(IMAGE),--image "$(IMAGE)")
 
 .PHONY: screenshots
-screenshots: build ## Make the pictures of the console in the documentation, from a server under load (about 10 minutes)
+screenshots: binaries ## Make the pictures of the console in the documentation, from a server under load (about 10 minutes)
 	@tests/console/suite.sh --pictures
 
 .PHONY: docs
@@ -131,7 +143,7 @@ docs: ## Check the links of the documentation and build the book into the cache
 fix: setup ## Format and apply what clippy can: writes to the sources
 	@cargo fmt --all
 	@tools/setup/ruff.sh --fix
-	@$(CARGO) clippy --release --locked --workspace --all-targets --fix --allow-dirty --allow-staged
+	@$(CARGO) clippy --locked --workspace --all-targets --fix --allow-dirty --allow-staged
 
 .PHONY: generate
 generate: setup ## Write the custom resource definitions from their Rust types to crds/yaml and the chart

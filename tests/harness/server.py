@@ -22,12 +22,12 @@ STOP_SECONDS = 20.0
 
 
 def binary() -> str:
-    """The program under test: `make` says where; by hand, the cache's release build."""
+    """The program under test: `make` says where; by hand, the cache's build with the dev profile."""
     cache = os.environ.get("ANABRANCH_CACHE", os.path.expanduser("~/.cache/anabranch"))
     target = os.environ.get("CARGO_TARGET_DIR", f"{cache}/target")
-    path = os.environ.get("ANABRANCH_BIN", f"{target}/release/anabranch")
+    path = os.environ.get("ANABRANCH_BIN", f"{target}/debug/anabranch")
     if not os.access(path, os.X_OK):
-        raise FileNotFoundError(f"{path} is not there: run `make build` first")
+        raise FileNotFoundError(f"{path} is not there: run `make dev` first")
     return path
 
 

@@ -46,7 +46,8 @@ def environment(nightly: bool) -> Path:
     """What every part finds set; the cache."""
     home = Path(os.environ.setdefault("ANABRANCH_CACHE", str(Path.home() / ".cache" / "anabranch")))
     target = os.environ.setdefault("CARGO_TARGET_DIR", str(home / "target"))
-    os.environ.setdefault("ANABRANCH_BIN", f"{target}/release/anabranch")
+    profile = os.environ.setdefault("ANABRANCH_PROFILE", "release" if nightly else "dev")
+    os.environ.setdefault("ANABRANCH_BIN", f"{target}/{'debug' if profile == 'dev' else 'release'}/anabranch")
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     # A cluster that a shell happens to point at is never touched.
     os.environ.pop("KUBECONFIG", None)

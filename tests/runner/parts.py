@@ -49,7 +49,7 @@ class Part:
 
 DOCUMENTS = ":(exclude)*.md"
 RUST = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo", "crds", "dataplane", DOCUMENTS)
-WORKSPACE = (*RUST, "operator", "clippy.toml", "tests/autoscale", "tests/bench", "tests/simulation")
+WORKSPACE = (*RUST, "operator", "clippy.toml", "tests/autoscale", "tests/bench", "tests/simulation", "tools/features")
 HARNESS = ("tests/conftest.py", "tests/pytest.ini", "tests/requirements.txt", "tests/harness", "tools/setup")
 SERVER = (*RUST, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**", *HARNESS)
 KUBERNETES = (*SERVER, "operator", "charts", "tests/cluster", "tools/image")
@@ -57,6 +57,7 @@ KUBERNETES = (*SERVER, "operator", "charts", "tests/cluster", "tools/image")
 PACKAGED = ("Cargo.toml", "Cargo.lock", "crds", "dataplane", "operator", "charts", "LICENSE")
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
 BUILT = ("python", "build")
+RELEASE_BINARY = 'ANABRANCH_BIN="$CARGO_TARGET_DIR/release/anabranch"'
 
 
 def sdk(language: str) -> Part:
@@ -80,8 +81,9 @@ PARTS = (
     check("runner", "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
     check("mutations-apply", "tests/mutations/run --check", *RUST, "operator", "tests/mutations"),
     Part("python", "tools/setup/packages.sh test && tools/setup/python.sh tests/requirements.txt"),
-    Part("rocksdb", "tools/setup/packages.sh build && tools/setup/rocksdb.sh"),
-    Part("build", "make build", needs=("rocksdb",)),
+    Part("rocksdb", "tools/setup/packages.sh build && . tools/setup/cargo-env.sh dev"),
+    Part("build", 'tools/setup/build.sh "$ANABRANCH_PROFILE"', needs=("rocksdb",)),
+    Part("release", "tools/setup/build.sh release", needs=("build",)),
     Part("kubernetes", "tools/setup/packages.sh cluster && cd tests && python3 -m cluster build"),
     # The longest parts first.
     Part(
@@ -105,10 +107,10 @@ PARTS = (
     Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT),
     Part(
         "dist",
-        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 2 packages",
+        f"tools/setup/packages.sh cluster && {RELEASE_BINARY} tools/setup/pytest.sh 2 packages",
         Lane.WAITING,
         (*PACKAGED, *HARNESS, "tests/packages", "tools/dist", "tools/image"),
-        BUILT,
+        ("python", "release"),
         nightly=True,
     ),
     Part(

@@ -21,7 +21,7 @@ TOOLS = (
     "python3 --version",
     "go version",
     "node --version",
-    "dpkg-query --show base-files g++ mold faketime openssl runc nftables default-jdk-headless maven",
+    "dpkg-query --show base-files g++ faketime openssl runc nftables default-jdk-headless maven",
 )
 
 

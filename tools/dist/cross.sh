@@ -12,8 +12,6 @@ ROCKSDB_LIB_DIR=$(tools/setup/rocksdb.sh "$target")
 export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 export CARGO_TARGET_DIR=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target-arm64
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=$tools-gcc
-# These replace the flags of .cargo/config.toml, because the cross compiler does not find mold.
-export RUSTFLAGS="-C link-arg=-fuse-ld=bfd"
 # The packages contain no line tables.
 export CARGO_PROFILE_RELEASE_DEBUG=false
 

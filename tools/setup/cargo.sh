@@ -5,8 +5,22 @@ setup=$(cd "$(dirname "$0")" && pwd)
 "$setup/rust.sh"
 "$setup/console.sh"
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}
-ROCKSDB_LIB_DIR=$("$setup/rocksdb.sh")
-export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+
+profile=dev selects_package=
+for argument in "$@"; do
+  case $argument in
+    --) break ;;
+    --release | -r) profile=release ;;
+    -p | --package) selects_package=1 ;;
+  esac
+done
+# shellcheck source=tools/setup/cargo-env.sh
+. "$setup/cargo-env.sh" "$profile"
+# One package alone would select other features of the dependencies, and compile them again. `cargo run` takes only one package.
+if [ "$profile" = dev ] && [ -n "$selects_package" ] && [[ $1 =~ ^(build|check|clippy|test)$ ]]; then
+  set -- "$1" --package anabranch-features "${@:2}"
+fi
+
 # One at a time: parts of the tests run side by side.
 (cd "$setup/../.." && flock "$setup/mtimes.py" "$setup/mtimes.py" "$CARGO_TARGET_DIR")
 exec cargo "$@"

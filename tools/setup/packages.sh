@@ -12,8 +12,8 @@
 set -euo pipefail
 
 case "${1:?usage: packages.sh build|run|test|pipes|java|cluster|console|dist}" in
-  # clang and libclang: bindgen reads RocksDB's headers. mold: `.cargo/config.toml` links with it.
-  build) packages=(build-essential clang libclang-dev mold pkg-config) ;;
+  # clang and libclang: bindgen reads RocksDB's headers.
+  build) packages=(build-essential clang libclang-dev pkg-config) ;;
   # The aws CLI is installed with pip where it is missing.
   run) packages=(python3-venv) ;;
   # faketime: the tests that move the clock. openssl: the certificate of the TLS tests.

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from harness.cluster import Cluster
@@ -9,6 +11,9 @@ from harness.nightly import NIGHTLY
 from harness.server import Server
 
 pytest_plugins = ("harness.cluster_fixtures",)
+
+# An AWS SDK that misses a region or a key asks the EC2 metadata address. Every process of a test inherits this.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -93,6 +93,7 @@ class Kcl:
             "AWS_REGION": REGION,
             "AWS_ACCESS_KEY_ID": "access",
             "AWS_SECRET_ACCESS_KEY": "secret",
+            "AWS_EC2_METADATA_DISABLED": "true",
         }
         progress, log = self.scratch / "kcl.progress", self.scratch / "kcl.log"
         with progress.open("wb") as output, log.open("wb") as errors:

@@ -10,6 +10,7 @@ import software.amazon.kinesis.common.InitialPositionInStream;
 import software.amazon.kinesis.common.InitialPositionInStreamExtended;
 import software.amazon.kinesis.common.KinesisClientUtil;
 import software.amazon.kinesis.coordinator.Scheduler;
+import software.amazon.kinesis.leases.LeaseManagementConfig;
 import software.amazon.kinesis.lifecycle.events.InitializationInput;
 import software.amazon.kinesis.lifecycle.events.LeaseLostInput;
 import software.amazon.kinesis.lifecycle.events.ProcessRecordsInput;
@@ -64,11 +65,14 @@ public final class Application implements ShardRecordProcessor {
                         .maxRecords(10_000)
                         .idleTimeBetweenReadsInMillis(200)
                         .kinesisRequestTimeout(Duration.ofMinutes(5));
+        LeaseManagementConfig leases = configs.leaseManagementConfig();
+        // Otherwise the KCL asks the EC2 metadata address where it runs, whatever AWS_EC2_METADATA_DISABLED says.
+        leases.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
         new Scheduler(
                         configs.checkpointConfig(),
                         configs.coordinatorConfig(),
                         // A busy machine renews its leases late.
-                        configs.leaseManagementConfig().failoverTimeMillis(20_000),
+                        leases.failoverTimeMillis(20_000),
                         configs.lifecycleConfig(),
                         configs.metricsConfig().metricsLevel(MetricsLevel.NONE),
                         // The last file is written when no more records come.

@@ -13,6 +13,7 @@ import software.amazon.kinesis.common.ConfigsBuilder;
 import software.amazon.kinesis.common.InitialPositionInStream;
 import software.amazon.kinesis.common.InitialPositionInStreamExtended;
 import software.amazon.kinesis.coordinator.Scheduler;
+import software.amazon.kinesis.leases.LeaseManagementConfig;
 import software.amazon.kinesis.lifecycle.events.InitializationInput;
 import software.amazon.kinesis.lifecycle.events.LeaseLostInput;
 import software.amazon.kinesis.lifecycle.events.ProcessRecordsInput;
@@ -67,11 +68,14 @@ final class Worker implements AutoCloseable {
         RetrievalSpecificConfig retrieval = pushed
                 ? new FanOutConfig(kinesis).streamName(stream).applicationName(application)
                 : new PollingConfig(stream, kinesis).idleTimeBetweenReadsInMillis(200);
+        LeaseManagementConfig leases = configs.leaseManagementConfig();
+        // Otherwise the KCL asks the EC2 metadata address where it runs, whatever AWS_EC2_METADATA_DISABLED says.
+        leases.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
         // The KCL's own pace suits hours of work, not a test: leases and children are looked for more often.
         scheduler = new Scheduler(
                 configs.checkpointConfig(),
                 configs.coordinatorConfig().parentShardPollIntervalMillis(200).shardConsumerDispatchPollIntervalMillis(50),
-                configs.leaseManagementConfig().failoverTimeMillis(FAILOVER_MILLIS).shardSyncIntervalMillis(1_000),
+                leases.failoverTimeMillis(FAILOVER_MILLIS).shardSyncIntervalMillis(1_000),
                 configs.lifecycleConfig(),
                 configs.metricsConfig().metricsLevel(MetricsLevel.DETAILED),
                 configs.processorConfig(),

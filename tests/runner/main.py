@@ -85,11 +85,16 @@ def main() -> int:
     say(f"\n{'part':<18}{'seconds':>8}{'of CPU':>8}")
     for it in schedule.results:
         say(f"{it.part.name:<18}{it.seconds:>8.0f}{it.busy_seconds:>8.0f}{'' if it.passed else '  FAILED'}")
+        for tests in it.skipped_tests:
+            say(f"  skipped: {tests}")
+    for name, reason in schedule.skipped.items():
+        say(f"{name:<18}       -       -  SKIPPED: {reason}")
     for part in schedule.blocked:
         say(f"{part.name:<18}       -       -  NOT RUN: what it needs failed")
     for part in skipped:
         say(f"{part.name:<18}       -       -  skipped: passed before with the same inputs (FORCE=1 runs it)")
     say(f"{time.monotonic() - began:.0f} s in all; logs are in {schedule.logs}")
     failed = sum(not it.passed for it in schedule.results) + len(schedule.blocked)
-    say(f"{len(schedule.results) + len(schedule.blocked) - failed} passed, {failed} failed")
+    not_possible = f", {len(schedule.skipped)} skipped" if schedule.skipped else ""
+    say(f"{len(schedule.results) + len(schedule.blocked) - failed} passed, {failed} failed{not_possible}")
     return 1 if failed else 0

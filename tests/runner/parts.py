@@ -10,6 +10,8 @@ import os
 from dataclasses import dataclass
 
 CORES = os.cpu_count() or 1
+#: The exit status of a part that cannot run on this machine. The last line of its output says why.
+SKIPPED = 77
 
 
 class Lane(enum.Enum):
@@ -45,6 +47,8 @@ class Part:
     local: bool = False
     #: In `make nightly` only.
     nightly: bool = False
+    #: Other users skip it.
+    needs_root: bool = False
 
 
 DOCUMENTS = ":(exclude)*.md"
@@ -75,16 +79,21 @@ SECOND_CLUSTER = "cluster/test_cluster.py::test_second_cluster_comes_up_beside_a
 PARTS = (
     check("format", "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
     check("format-python", "tools/setup/ruff.sh", "*.py", "ruff.toml", "tests/requirements.txt", needs=("python",)),
+    check("mypy", "tests/lints/run mypy", "*.py", "tests/lints", needs=("python",)),
+    check("oxlint", "tests/lints/run oxlint", "*.ts", "*.tsx", "*.mts", "tests/lints"),
+    # Not every script has an ending.
+    check("shellcheck", "tests/lints/run shellcheck", ".", ":(exclude)*.rs", DOCUMENTS),
     check("boundaries", "tests/boundaries/crates.py", "*.rs", "*.toml", "tests/boundaries"),
     check("dependencies", "tests/boundaries/deny.sh", "*.toml", "Cargo.lock", "tests/boundaries"),
     check("links", "tools/setup/pytest.sh 0 docs; tests/docs/links.py .", "*.md", "*.svg", "tests/docs", needs=("python",)),
     check("runner", "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
     check("mutations-apply", "tests/mutations/run --check", *RUST, "operator", "tests/mutations"),
-    Part("python", "tools/setup/packages.sh test && tools/setup/python.sh tests/requirements.txt"),
+    # Without the permission to install a package, the tests that need it skip themselves.
+    Part("python", f"tools/setup/packages.sh test || [ $? = {SKIPPED} ]; tools/setup/python.sh tests/requirements.txt"),
     Part("rocksdb", "tools/setup/packages.sh build && . tools/setup/cargo-env.sh dev"),
     Part("build", 'tools/setup/build.sh "$ANABRANCH_PROFILE"', needs=("rocksdb",)),
     Part("release", "tools/setup/build.sh release", needs=("build",)),
-    Part("kubernetes", "tools/setup/packages.sh cluster && cd tests && python3 -m cluster build"),
+    Part("kubernetes", "tools/setup/packages.sh cluster && cd tests && python3 -m cluster build", needs_root=True),
     # The longest parts first.
     Part(
         "cluster",
@@ -118,6 +127,14 @@ PARTS = (
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 dashboards",
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards"),
+        (*BUILT, "kubernetes"),
+        nightly=True,
+    ),
+    Part(
+        "upgrade",
+        "tools/setup/packages.sh java && tools/setup/pytest.sh 0 upgrade",
+        Lane.CLUSTER,
+        (*KUBERNETES, "tests/e2e", "tests/upgrade"),
         (*BUILT, "kubernetes"),
         nightly=True,
     ),

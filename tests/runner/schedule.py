@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from runner.parts import Lane, Part
+from runner.parts import SKIPPED, Lane, Part
 
 POLL_SECONDS = 0.2
 HEARTBEAT_SECONDS = 60
@@ -29,6 +30,8 @@ class Result:
     seconds: float
     #: Of processor time, without processes that outlive the part's own, such as a cluster's.
     busy_seconds: float
+    #: What pytest said about the tests that it skipped.
+    skipped_tests: list[str]
 
 
 @dataclass
@@ -59,6 +62,8 @@ class Schedule:
         self.running: list[Running] = []
         self.results: list[Result] = []
         self.blocked: list[Part] = []
+        #: The parts that cannot run on this machine, by name, with the reason.
+        self.skipped: dict[str, str] = {}
         self._said = time.monotonic()
 
     def run(self) -> None:
@@ -80,9 +85,21 @@ class Schedule:
             if False in needs or any(it.name in part.needs for it in self.blocked):
                 self.waiting.remove(part)
                 self.blocked.append(part)
+            elif reason := self._reason_to_skip(part):
+                self.waiting.remove(part)
+                self._skip(part, reason)
             elif all(needs) and self._has_room(part.lane):
                 self.waiting.remove(part)
                 self._start(part)
+
+    def _reason_to_skip(self, part: Part) -> str | None:
+        if part.needs_root and os.geteuid() != 0:
+            return "needs root"
+        return next((self.skipped[name] for name in part.needs if name in self.skipped), None)
+
+    def _skip(self, part: Part, reason: str) -> None:
+        self.skipped[part.name] = reason
+        say(f"--- {part.name}: skipped: {reason}")
 
     def _has_room(self, lane: Lane) -> bool:
         lanes = [it.part.lane for it in self.running]
@@ -115,14 +132,20 @@ class Schedule:
             it.process.returncode = os.waitstatus_to_exitcode(status)
             self.running.remove(it)
             seconds = time.monotonic() - it.began
-            result = Result(it.part, it.process.returncode == 0, seconds, usage.ru_utime + usage.ru_stime)
+            output = it.log.read_text(errors="replace")
+            # Root can run everything, so nothing that exits with this status by accident is hidden in CI.
+            if it.process.returncode == SKIPPED and os.geteuid() != 0:
+                self._skip(it.part, output.strip().rpartition("\n")[2] or "its output says why")
+                continue
+            skipped_tests = re.findall(r"^SKIPPED (.+)$", output, re.MULTILINE)
+            result = Result(it.part, it.process.returncode == 0, seconds, usage.ru_utime + usage.ru_stime, skipped_tests)
             self.results.append(result)
             if result.passed:
                 say(f"--- {it.part.name}: passed in {seconds:.0f} s")
                 self.passed(it.part)
             else:
                 say(f"=== {it.part.name}: FAILED after {seconds:.0f} s, status {it.process.returncode}: {it.part.command}")
-                sys.stdout.write(it.log.read_text(errors="replace"))
+                sys.stdout.write(output)
                 say(f"=== end of the log of {it.part.name}, {it.log}")
 
     def _say_what_runs(self) -> None:

@@ -33,6 +33,25 @@ def test_a_part_whose_needs_fail_does_not_run_and_the_others_do(tmp_path: Path) 
     assert {it.part.name: it.passed for it in schedule.results} == {"a": False, "d": True}
 
 
+def test_without_root_what_cannot_run_is_skipped_with_its_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    parts = (
+        Part("nodes", "touch nodes", needs_root=True),
+        Part("cluster", "true", needs=("nodes",)),
+        Part("browser", "echo installing; echo needs chromium; exit 77"),
+        Part("disks", "echo 'SKIPPED [2] test_disk.py:7: needs a mount'"),
+    )
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    schedule = run(tmp_path, *parts)
+    assert schedule.skipped == {"nodes": "needs root", "cluster": "needs root", "browser": "needs chromium"}
+    assert [(it.passed, it.skipped_tests) for it in schedule.results] == [(True, ["[2] test_disk.py:7: needs a mount"])]
+    assert not (tmp_path / "nodes").exists()
+
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    schedule = run(tmp_path, *parts)
+    assert not schedule.skipped
+    assert [it.part.name for it in schedule.results if not it.passed] == ["browser"]
+
+
 def test_a_part_that_looks_at_the_whole_machine_runs_alone(tmp_path: Path) -> None:
     alone = Part("alone", "test ! -e busy", Lane.ALONE)
     others = [Part(name, "touch busy; sleep 0.3; rm -f busy", Lane.WAITING) for name in ("a", "b", "c")]

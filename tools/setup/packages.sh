@@ -4,20 +4,24 @@
 #   packages.sh build    what compiles Anabranch
 #   packages.sh run      what `make run` needs besides
 #   packages.sh test     what the tests need besides
+#   packages.sh lints    what checks the shell scripts
 #   packages.sh pipes    the services that the tests of pipes write to
 #   packages.sh java     what the Java tests need besides
 #   packages.sh cluster  what the Kubernetes of the tests needs besides its own programs
 #   packages.sh console  what the tests of the console need besides, and the pictures of the documentation
 #   packages.sh dist     what compiles Anabranch for 64-bit ARM, and starts the result
+#
+# Exits with 77 if it has no permission to install them. The runner of the tests then skips the part.
 set -euo pipefail
 
-case "${1:?usage: packages.sh build|run|test|pipes|java|cluster|console|dist}" in
+case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|dist}" in
   # clang and libclang: bindgen reads RocksDB's headers.
   build) packages=(build-essential clang libclang-dev pkg-config) ;;
   # The aws CLI is installed with pip where it is missing.
   run) packages=(python3-venv) ;;
   # faketime: the tests that move the clock. openssl: the certificate of the TLS tests.
   test) packages=(python3-venv faketime openssl procps) ;;
+  lints) packages=(shellcheck) ;;
   pipes) packages=(postgresql prometheus-alertmanager) ;;
   java)
     packages=(openssl)
@@ -46,10 +50,10 @@ done
 
 as_root=()
 if [ "$(id -u)" != 0 ]; then
-  if ! command -v sudo >/dev/null; then
-    echo "setup: these Debian packages are missing and there is neither root nor sudo to install them:" >&2
-    echo "setup:   apt-get install ${missing[*]}" >&2
-    exit 1
+  # Without a terminal, sudo cannot ask for a password.
+  if ! sudo --non-interactive true 2>/dev/null && ! { [ -t 0 ] && sudo true; }; then
+    echo "setup: needs root for: apt-get install ${missing[*]}" >&2
+    exit 77
   fi
   as_root=(sudo)
 fi
@@ -57,7 +61,7 @@ fi
 echo "setup: installing Debian packages: ${missing[*]}"
 export DEBIAN_FRONTEND=noninteractive
 # Parts of the tests that run side by side install packages too; apt-get refuses a second one.
-exec 9>"${TMPDIR:-/tmp}/anabranch-packages.lock"
+exec 9>"${TMPDIR:-/tmp}/anabranch-packages-$(id -u).lock"
 flock 9
 install=("${as_root[@]}" apt-get install --yes --quiet --no-install-recommends "${missing[@]}")
 # The package lists of a fresh machine are empty or old: fetch them only when the install asks for it.

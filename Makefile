@@ -16,6 +16,8 @@ MAKEFLAGS += --no-print-directory
 
 export ANABRANCH_CACHE ?= $(HOME)/.cache/anabranch
 export CARGO_TARGET_DIR ?= $(ANABRANCH_CACHE)/target
+# `make setup` links Rust and Node.js here if it had to install them.
+export PATH := $(ANABRANCH_CACHE)/bin:$(PATH)
 
 # The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=release chooses it for any target.
 PROFILE = dev
@@ -28,11 +30,11 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: setup
-setup: ## Install what a build needs (Debian packages; says so first)
+setup: ## Install what a build needs (Debian packages, Rust, Node.js; says so first)
 	@tools/setup/packages.sh build
-	@tools/setup/rust.sh
+	@tools/setup/toolchain.sh >/dev/null
 
-# cargo with the RocksDB of the cache, and with the pages of the console.
+# cargo with the RocksDB and the toolchain of the cache.
 CARGO = tools/setup/cargo.sh
 
 # With the profile of the target that needs them.

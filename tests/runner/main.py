@@ -48,6 +48,8 @@ def environment(nightly: bool) -> Path:
     target = os.environ.setdefault("CARGO_TARGET_DIR", str(home / "target"))
     profile = os.environ.setdefault("ANABRANCH_PROFILE", "release" if nightly else "dev")
     os.environ.setdefault("ANABRANCH_BIN", f"{target}/{'debug' if profile == 'dev' else 'release'}/anabranch")
+    # tools/setup/toolchain.sh links Rust and Node.js here if it had to install them.
+    os.environ["PATH"] = f"{home}/bin:{os.environ['PATH']}"
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     # A cluster that a shell happens to point at is never touched.
     os.environ.pop("KUBECONFIG", None)

@@ -1,9 +1,8 @@
 #!/bin/bash
-# cargo with the RocksDB of the cache, and with the pages of the console: cargo.sh ARGUMENTS…
+# cargo with the RocksDB and the toolchain of the cache: cargo.sh ARGUMENTS…
 set -euo pipefail
 setup=$(cd "$(dirname "$0")" && pwd)
-"$setup/rust.sh"
-"$setup/console.sh"
+PATH=$("$setup/toolchain.sh"):$PATH
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}
 
 profile=dev selects_package=

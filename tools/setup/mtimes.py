@@ -13,9 +13,8 @@ import sys
 from pathlib import Path
 
 SOURCES = ("*.rs", "*.toml", "Cargo.lock", "*.proto", "*.pem", "*.yaml", "*.json", "*.txt", "*.hex")
-
-#: The pages that the program contains. Git ignores them.
-CONSOLE = Path("dataplane/console/ui/dist")
+#: The build script of the console reads these.
+CONSOLE = "dataplane/console/ui"
 
 
 def main() -> None:
@@ -25,14 +24,13 @@ def main() -> None:
     except (OSError, ValueError):
         before = {}
     listed = subprocess.run(
-        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *SOURCES], capture_output=True
+        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *SOURCES, CONSOLE], capture_output=True
     )
     # An unpacked archive is no clone: cargo builds it as it is.
     if listed.returncode != 0:
         return
-    built = (str(path) for path in CONSOLE.rglob("*") if path.is_file())
     now = {}
-    for name in [*filter(None, listed.stdout.decode().split("\0")), f"{CONSOLE}.sha256", *built]:
+    for name in filter(None, listed.stdout.decode().split("\0")):
         path = Path(name)
         if not path.is_file():
             continue

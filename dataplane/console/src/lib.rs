@@ -45,6 +45,7 @@ struct State {
 impl Console {
     /// The routes of the console, and a redirect from `/`.
     pub fn router(self) -> Router {
+        pages::warn_if_missing();
         let session = get(session::show)
             .post(session::sign_in)
             .delete(session::sign_out);

@@ -1,4 +1,4 @@
-//! Serves the pages. A program that was built without Node.js has none.
+//! Serves the pages. A binary that was built with `ANABRANCH_CONSOLE_PAGES=none` has none.
 
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -10,19 +10,17 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rust_embed::RustEmbed;
+use tracing::warn;
 
 const INDEX: &str = "index.html";
 /// Everything comes from this server.
 const CONTENT_POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; \
                               frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
-const MISSING: &str =
-    "This program was built without the console. Install Node.js, then run `make build`.\n";
+const MISSING: &str = "this binary was built without the console: \
+                       install Node.js and npm, and build it without ANABRANCH_CONSOLE_PAGES=none";
 
-#[derive(RustEmbed)]
-#[folder = "ui/dist"]
-#[allow_missing = true]
-struct Built;
+// `struct Built`, with the files that `build.rs` has made.
+include!(concat!(env!("OUT_DIR"), "/built.rs"));
 
 #[derive(Clone)]
 struct File {
@@ -43,6 +41,12 @@ fn files() -> &'static HashMap<String, File> {
     })
 }
 
+pub(crate) fn warn_if_missing() {
+    if Built::get(INDEX).is_none() {
+        warn!("{MISSING}");
+    }
+}
+
 pub(crate) async fn index(headers: HeaderMap) -> Response {
     respond(INDEX, &headers)
 }
@@ -55,7 +59,12 @@ pub(crate) async fn file(Path(path): Path<String>, headers: HeaderMap) -> Respon
 
 fn respond(path: &str, request: &HeaderMap) -> Response {
     let Some(file) = files().get(path) else {
-        return (StatusCode::NOT_FOUND, MISSING).into_response();
+        let reason = if files().is_empty() {
+            MISSING
+        } else {
+            "the console has no such file"
+        };
+        return (StatusCode::NOT_FOUND, format!("{reason}\n")).into_response();
     };
     // The names of these files change with their content.
     let cache = if path.starts_with("assets/") {

@@ -70,7 +70,7 @@ function Decision({ autoscaling: it, now }: { autoscaling: Autoscaling; now: num
         <dl class="facts">
           <dt>Write load</dt>
           <dd>
-            as much as {shardCount(it.Load)} full shards accept, {percent(it.ThrottledShare)} of it throttled
+            {shardCount(it.Load)} times the write limit of a shard, {percent(it.ThrottledShare)} of it throttled
           </dd>
           <dt>Limits</dt>
           <dd>

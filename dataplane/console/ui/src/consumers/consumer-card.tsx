@@ -43,7 +43,7 @@ function MoveApplication({ stream, name, isRunning }: { stream: string; name: st
         {result}
       </span>
       <button type="button" class="button quiet" onClick={() => setOpen(true)}>
-        Move
+        Reset
       </button>
       {isOpen && (
         <MoveDialog
@@ -53,7 +53,7 @@ function MoveApplication({ stream, name, isRunning }: { stream: string; name: st
           onMove={async (position) => {
             const Position = typeof position === 'number' ? { Timestamp: position } : position;
             const { ShardCount } = await call('ResetConsumer', { ConsumerName: name, StreamName: stream, Position });
-            setResult(`Moved in ${plural(ShardCount, 'shard')}. You can start the workers.`);
+            setResult(`Reset in ${plural(ShardCount, 'shard')}. You can start the workers.`);
           }}
         />
       )}

@@ -21,13 +21,13 @@ export function MoveDialog({ name, note, onMove, onClose }: Props) {
     </label>
   );
   return (
-    <Dialog title={`Move ${name}`} action="Move" onClose={onClose} onConfirm={() => onMove(kind === 'time' ? at : kind)}>
+    <Dialog title={`Reset ${name}`} action="Reset" onClose={onClose} onConfirm={() => onMove(kind === 'time' ? at : kind)}>
       <fieldset>
-        <legend class="muted">Continue</legend>
+        <legend class="muted">Resume</legend>
         {option('time', 'from a time', 'Records since then are processed, also those that were processed before.')}
         {kind === 'time' && <TimeInput at={at} onChange={setAt} />}
         {option('TrimHorizon', 'from the oldest record', 'All records of the stream are processed again.')}
-        {option('Latest', 'with new records only', 'Records that were not processed yet are left out.')}
+        {option('Latest', 'with new records only', 'Records that were not processed yet are skipped.')}
       </fieldset>
       {note && <p class="text-Warning">{note}</p>}
     </Dialog>

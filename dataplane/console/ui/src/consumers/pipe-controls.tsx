@@ -49,7 +49,7 @@ export function SkipRecord({ pipe, blocked, onChange }: { pipe: Pipe; blocked: B
           onConfirm={() => update({ SkipRecord: blocked })}
         >
           <p>
-            {pipe.PipeName} continues with the next record. Its target ({pipe.Target}) never receives this one. The record stays
+            {pipe.PipeName} resumes with the next record. Its target ({pipe.Target}) never receives this one. The record stays
             in the stream.
           </p>
         </Dialog>
@@ -59,22 +59,22 @@ export function SkipRecord({ pipe, blocked, onChange }: { pipe: Pipe; blocked: B
 }
 
 export function PipeControls({ pipe, onChange }: { pipe: Pipe; onChange: () => void }) {
-  const [dialog, setDialog] = useState<'move' | 'pause' | 'continue' | null>(null);
+  const [dialog, setDialog] = useState<'move' | 'pause' | 'resume' | null>(null);
   const { update, status } = useUpdate(pipe, onChange);
   const close = () => setDialog(null);
   return (
     <span class="row">
       {status}
-      <button type="button" class="button quiet" onClick={() => setDialog(pipe.IsPaused ? 'continue' : 'pause')}>
-        {pipe.IsPaused ? 'Continue' : 'Pause'}
+      <button type="button" class="button quiet" onClick={() => setDialog(pipe.IsPaused ? 'resume' : 'pause')}>
+        {pipe.IsPaused ? 'Resume' : 'Pause'}
       </button>
       <button type="button" class="button quiet" onClick={() => setDialog('move')}>
-        Move
+        Reset
       </button>
-      {dialog === 'continue' && (
+      {dialog === 'resume' && (
         <Dialog
-          title={`Continue ${pipe.PipeName}?`}
-          action="Continue"
+          title={`Resume ${pipe.PipeName}?`}
+          action="Resume"
           onClose={close}
           onConfirm={() => update({ IsPaused: false })}
         >
@@ -83,7 +83,7 @@ export function PipeControls({ pipe, onChange }: { pipe: Pipe; onChange: () => v
       )}
       {dialog === 'pause' && (
         <Dialog title={`Pause ${pipe.PipeName}?`} action="Pause" onClose={close} onConfirm={() => update({ IsPaused: true })}>
-          <p>Its target receives no records until you continue it. They wait in the stream until they expire.</p>
+          <p>Its target receives no records until you resume it. They wait in the stream until they expire.</p>
         </Dialog>
       )}
       {dialog === 'move' && (

@@ -30,7 +30,7 @@ export function RecordDetails({ stream, record }: { stream: string; record: Foun
         </div>
         <span class="muted">
           {bytes(record.Size)}
-          {record.Encodings.length > 0 && `, unpacked from ${record.Encodings.join(' and ')}`}
+          {record.Encodings.length > 0 && `, decoded from ${record.Encodings.join(' and ')}`}
           {record.IsTruncated && ', only the first 64 KiB are shown'}
         </span>
         <span class="end">

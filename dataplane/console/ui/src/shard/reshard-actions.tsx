@@ -52,8 +52,8 @@ export function ReshardActions({ stream, shard, maySplit, mayMerge, onDone }: Pr
           }
         >
           <p>
-            Two new shards take its place, with {percent(split.Shares[0])} and {percent(split.Shares[1])} of its load: each will
-            be {percent(split.Shares[0] * shard.Load)} and {percent(split.Shares[1] * shard.Load)} full.
+            Two new shards take its place, with {percent(split.Shares[0])} and {percent(split.Shares[1])} of its load: they will
+            use {percent(split.Shares[0] * shard.Load)} and {percent(split.Shares[1] * shard.Load)} of the write limit.
           </p>
           <Consequence />
         </Dialog>
@@ -92,8 +92,8 @@ function MergeDialog({
       onConfirm={() => call('MergeShards', { StreamName: stream, ShardToMerge, AdjacentShardToMerge }).then(onDone)}
     >
       <p>
-        One new shard takes their place. It will be {percent(load)} full.
-        {load > 1 && <b class="text-Error"> It will refuse records, because their load together is above its limit.</b>}
+        One new shard takes their place. It will use {percent(load)} of the write limit.
+        {load > 1 && <b class="text-Error"> It will throttle records, because their load together is above its limit.</b>}
       </p>
       <Consequence />
     </Dialog>

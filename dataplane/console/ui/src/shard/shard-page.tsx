@@ -60,7 +60,7 @@ export function ShardPage({ stream, shard: id }: Props) {
               <section class="card" aria-labelledby="change-title">
                 <header>
                   <h2 id="change-title">Split or merge</h2>
-                  <small>how full the shards are before and after</small>
+                  <small>load of the shards before and after</small>
                 </header>
                 <div class="body">
                   <ReshardActions
@@ -91,7 +91,7 @@ function State({ shard }: { shard: ShardDetails }) {
   return (
     <span class="row shard-state">
       <LoadBar load={shard.Load} />
-      <span class={shard.Load > 1 ? 'text-Error' : ''}>{percent(shard.Load)} full</span>
+      <span class={shard.Load > 1 ? 'text-Error' : ''}>{percent(shard.Load)} of the write limit</span>
     </span>
   );
 }

@@ -12,7 +12,7 @@ export function HottestKeys({ stream, hottest }: { stream: string; hottest: Hott
         <h2 id="keys-title">Hottest keys</h2>
         <small>
           of shard <a href={to('streams', stream, 'shards', hottest.ShardId)}>{shortShardId(hottest.ShardId)}</a>,{' '}
-          {percent(hottest.ShardLoad)} full
+          {percent(hottest.ShardLoad)} of the write limit
         </small>
       </header>
       <div class="body">

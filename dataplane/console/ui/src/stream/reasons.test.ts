@@ -18,7 +18,7 @@ test('the autoscaler gives its measurements', () => {
     'WriteLoadHigh: 1 to 2 shards (write load of 1.20 shards, 3.0 % refused); shardId-000000000000 split into 2 (by load)';
   assert.deepEqual(explain(reshard('WriteLoadHigh', reason, 1, 2)), {
     headline: 'Split because the write load was high',
-    details: ['the load would fill 1.2 shards, 3.0 % refused', '…000 split into 2 (by load)'],
+    details: ['the load would fill 1.2 shards, 3.0 % throttled', '…000 split into 2 (by load)'],
   });
 });
 
@@ -26,7 +26,7 @@ test('loads are shares of a limit', () => {
   const split = '…033 split into 2 (by load): load 1.31 of its limit over 15 s, 0.98 over 60 s, 3 % refused, 0.95 expected';
   assert.equal(
     readable(split),
-    '…033 split into 2 (by load): 131 % of its limit over 15 s, 98 % over 60 s, 3 % refused, 95 % expected soon',
+    '…033 split into 2 (by load): 131 % of its limit over 15 s, 98 % over 60 s, 3 % throttled, 95 % expected soon',
   );
   const merge = '…014 and …015 merged: together 0.46 of the limit of one shard, low for 60 s';
   assert.equal(readable(merge), '…014 and …015 merged: together 46 % of the limit of one shard, for 60 s');

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use memmap2::{Advice, MmapMut};
+use memmap2::MmapMut;
 use rustix::fs::{OFlags, fcntl_setfl};
 
 /// A multiple of the block size of common disks and file systems.
@@ -40,7 +40,8 @@ impl DirectWriter {
     pub(crate) fn new(file: File, reader: &File, offset: u32) -> io::Result<Self> {
         let memory = MmapMut::map_anon(2 * BUFFER_BYTES)?;
         // Writes without huge pages are only slower.
-        let _ = memory.advise(Advice::HugePage);
+        #[cfg(target_os = "linux")]
+        let _ = memory.advise(memmap2::Advice::HugePage);
         let (start, used) = block_of(offset);
         let mut block = vec![0; BLOCK_BYTES];
         reader.read_exact_at(&mut block[..used], start)?;
@@ -95,9 +96,14 @@ impl DirectWriter {
 }
 
 /// Some file systems do not have direct I/O. Writes then go through the page cache.
+#[cfg(target_os = "linux")]
 fn use_direct_io(file: &File) {
     let _ = fcntl_setfl(file, OFlags::DIRECT);
 }
+
+/// Writes go through the page cache.
+#[cfg(not(target_os = "linux"))]
+fn use_direct_io(_: &File) {}
 
 fn write_blocks(file: &File, blocks: &[u8], start: u64) -> io::Result<()> {
     match file.write_all_at(blocks, start) {

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -13,12 +12,10 @@ use std::time::Duration;
 
 use anabranch_store::{Reserve, StoreError};
 use bytes::{Bytes, BytesMut};
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
-use rustix::io::Errno;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::direct_writer::DirectWriter;
 use super::frame::LogPosition;
+use super::platform::{allocate, allow_many_files, read_ahead};
 use crate::fault::io_error;
 
 /// Files that are kept to be written over, beside a sixteenth of those in use. Others are deleted.
@@ -226,9 +223,7 @@ impl SegmentFiles {
         if len >= PREFETCH_BYTES_MIN
             && let Some(segment) = segments.get(&position.segment)
         {
-            let len = NonZeroU64::new(len.into());
-            // If this fails, the read itself waits for the disk.
-            let _ = fadvise(&segment.file, position.offset.into(), len, Advice::WillNeed);
+            read_ahead(&segment.file, position.offset, len);
         }
     }
 
@@ -244,23 +239,4 @@ impl SegmentFiles {
         })?;
         segment.read(position.offset, len)
     }
-}
-
-/// Makes sure that writes need no new blocks.
-fn allocate(file: &File, bytes: u32) -> io::Result<()> {
-    match fallocate(file, FallocateFlags::empty(), 0, u64::from(bytes)) {
-        Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Each segment is an open file. The usual limit of 1,024 would end the log at 64 GB.
-fn allow_many_files() {
-    let limits = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limits.maximum,
-        ..limits
-    };
-    // Without permission the limit stays, and a log of this size fails with a clear error.
-    let _ = setrlimit(Resource::Nofile, raised);
 }

@@ -49,6 +49,22 @@ def test_a_table_has_aws_names_and_times(dynamodb, table):
     assert table in dynamodb.list_tables()["TableNames"]
 
 
+def test_warm_throughput_is_active(dynamodb):
+    """The AWS provider of Terraform waits for it, and replaces a table that never has it."""
+    on_demand, provisioned = k.unique_name("leases"), k.unique_name("leases")
+    attributes = [{"AttributeName": name, "AttributeType": "S"} for name in ("leaseKey", "leaseOwner")]
+    indexed = {**LEASE_TABLE, "AttributeDefinitions": attributes, "GlobalSecondaryIndexes": [OWNER_INDEX]}
+    dynamodb.create_table(TableName=on_demand, **indexed)
+    described = dynamodb.describe_table(TableName=on_demand)["Table"]
+    default = {"ReadUnitsPerSecond": 12000, "WriteUnitsPerSecond": 4000, "Status": "ACTIVE"}
+    assert described["WarmThroughput"] == described["GlobalSecondaryIndexes"][0]["WarmThroughput"] == default
+
+    capacity = {"BillingMode": "PROVISIONED", "ProvisionedThroughput": {"ReadCapacityUnits": 10, "WriteCapacityUnits": 5}}
+    dynamodb.create_table(TableName=provisioned, **{**LEASE_TABLE, **capacity})
+    warm = dynamodb.describe_table(TableName=provisioned)["Table"]["WarmThroughput"]
+    assert warm == {"ReadUnitsPerSecond": 10, "WriteUnitsPerSecond": 5, "Status": "ACTIVE"}
+
+
 def test_a_lease_has_one_owner(dynamodb, table):
     """The old parameters, as KCL 1 to 3 send them."""
     dynamodb.put_item(TableName=table, Item=lease("s"), Expected={"leaseKey": {"Exists": False}})

@@ -41,7 +41,7 @@ const STRICTER: &[(&str, &str)] = &[
 
 #[test]
 fn every_operation_of_the_model_is_covered() {
-    let model = Model::load();
+    let Some(model) = Model::load() else { return };
     let mut comparison = Comparison::new(&model);
     for (name, operation) in model.operations() {
         let Some(action) = Action::from_name(name) else {
@@ -76,7 +76,7 @@ fn every_operation_of_the_model_is_covered() {
 
 #[test]
 fn every_operation_is_in_the_model() {
-    let model = Model::load();
+    let Some(model) = Model::load() else { return };
     let names: BTreeSet<_> = model.operations().map(|(name, _)| name).collect();
     for action in Action::ALL {
         assert!(
@@ -88,7 +88,7 @@ fn every_operation_is_in_the_model() {
 
 #[test]
 fn every_error_of_the_model_has_a_kind_and_its_status() {
-    let model = Model::load();
+    let Some(model) = Model::load() else { return };
     for (name, is_fault) in model.errors() {
         let kind = ErrorKind::from_name(name).unwrap_or_else(|| panic!("{name} has no kind"));
         assert_eq!(kind.status(), if is_fault { 500 } else { 400 }, "{name}");

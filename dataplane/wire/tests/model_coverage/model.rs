@@ -1,4 +1,4 @@
-//! Reads AWS's model from an installed `botocore`.
+//! Reads AWS's model from the `botocore` of the tests. `tools/setup/unit.sh` says where it is.
 
 use std::env;
 use std::path::Path;
@@ -7,12 +7,6 @@ use std::process::Command;
 use serde_json::Value;
 
 const PATH_VARIABLE: &str = "BOTOCORE_KINESIS_MODEL";
-
-/// Finds the newest model of an installed `botocore`.
-const FIND_MODEL: &str = "
-import botocore, glob, os
-print(sorted(glob.glob(os.path.join(os.path.dirname(botocore.__file__), 'data/kinesis/*/service-2.json*')))[-1])
-";
 
 /// AWS's service model.
 pub(crate) struct Model(Value);
@@ -24,11 +18,12 @@ pub(crate) struct Operation<'m> {
 }
 
 impl Model {
-    /// Reads the model from the installed package.
-    pub(crate) fn load() -> Self {
-        let path = env::var(PATH_VARIABLE).ok().filter(|path| !path.is_empty()).or_else(installed).unwrap_or_else(|| {
-            panic!("no model: `pip install botocore` for python3, or set {PATH_VARIABLE} to its service-2.json(.gz)")
-        });
+    /// `None` if the variable is not set. Any other `botocore` than that of the tests may have an older or a newer model.
+    pub(crate) fn load() -> Option<Self> {
+        let Ok(path) = env::var(PATH_VARIABLE) else {
+            eprintln!("SKIPPED: set {PATH_VARIABLE} to the output of tools/setup/model.sh");
+            return None;
+        };
         let text = if Path::new(&path)
             .extension()
             .is_some_and(|extension| extension == "gz")
@@ -37,7 +32,9 @@ impl Model {
         } else {
             std::fs::read(&path).expect("the model can be read")
         };
-        Model(serde_json::from_slice(&text).expect("the model is JSON"))
+        Some(Model(
+            serde_json::from_slice(&text).expect("the model is JSON"),
+        ))
     }
 
     pub(crate) fn operations(&self) -> impl Iterator<Item = (&str, Operation<'_>)> {
@@ -68,11 +65,6 @@ impl Model {
     pub(crate) fn shape(&self, name: &str) -> &Value {
         &self.0["shapes"][name]
     }
-}
-
-fn installed() -> Option<String> {
-    let output = output_of(Command::new("python3").args(["-c", FIND_MODEL]))?;
-    Some(String::from_utf8(output).ok()?.trim().to_owned())
 }
 
 fn output_of(command: &mut Command) -> Option<Vec<u8>> {

@@ -1,30 +1,35 @@
 # Values of the Anabranch chart. The defaults suit a cluster on a laptop: about 200 MiB of memory and 0.1 CPU when idle.
 # Comments with PRODUCTION name what to change before you store records that matter.
 
-# A namespace corresponds to one AWS account and region, which are part of every ARN and signature. If you change them later,
-# every client has to change too.
+# AWS account of the namespace: 12 digits in quotes. It is part of every ARN. If you change it later, every client has to
+# change too.
 accountId: "000000000000"
+# AWS region of the namespace. It is part of every ARN and signature.
 region: us-east-1
 
 image:
   # `make image` builds localhost/anabranch. Load it into the nodes, or push it to a registry and set that name here.
   repository: localhost/anabranch
-  # Defaults to the appVersion of the chart. PRODUCTION: set digest (sha256:…) instead.
+  # Image tag. Defaults to the appVersion of the chart. PRODUCTION: set digest (sha256:…) instead.
   tag: ""
+  # Image digest. It replaces the tag.
   digest: ""
+  # Pull policy of the image.
   pullPolicy: IfNotPresent
 # Image pull Secrets: [{name: registry}].
 imagePullSecrets: []
 
+# Replaces the name of the chart in the names of objects.
 nameOverride: ""
+# Replaces the prefix of the names of objects.
 fullnameOverride: ""
 # Labels for all objects.
 commonLabels: {}
 
 crds:
-  # Helm installs the files in crds/ once and never updates them. With upgrade: true, a Job updates the custom resource
-  # definitions before each `helm upgrade`. It never deletes a definition or replaces a newer one. Set it to false if another
-  # tool manages the definitions (Argo CD and Flux can), or if you have no permission to change them.
+  # Helm installs the files in crds/ once and never updates them. With upgrade: true, a Job updates the CRDs before each
+  # `helm upgrade`. It never deletes a CRD or replaces a newer one. Set it to false if another tool manages the CRDs (Argo CD
+  # and Flux can), or if you have no permission to change them.
   upgrade: true
 
 # Accept every request, with any credentials. Only for a laptop: anyone who can reach the Service can read, write and delete
@@ -40,10 +45,12 @@ credentials:
   # Use this key instead of a random one. Required for tools that render the chart without a cluster, such as Argo CD: they
   # would create a new key each time.
   accessKeyId: ""
+  # Secret access key of accessKeyId.
   secretAccessKey: ""
 
-# Encryption of stored records (DataStream.spec.encryption): a Secret with the key file in `encryption-keys.yaml`.
+# Encryption at rest, for streams with DataStream.spec.encryption.
 encryption:
+  # A Secret with the key file in `encryption-keys.yaml`.
   keysSecretName: ""
 
 operator:
@@ -55,42 +62,53 @@ operator:
   # manages this namespace. Gateways, credentials and shard pods remain separate for each namespace.
   enabled: true
   elsewhere:
+    # Namespace of the operator that manages this one, with enabled: false.
     namespace: ""
     # ServiceAccount of that operator: <fullname>-operator.
     serviceAccountName: anabranch-operator
-  # With two replicas, one is the leader and the other on standby. With one, changes to streams wait while it restarts. Puts
-  # and gets never depend on the operator.
+  # Number of operator pods. With two, one is the leader and the other on standby. With one, changes to streams wait while it
+  # restarts. Puts and gets never depend on the operator.
   replicas: 1
+  # CPU and memory of each pod.
   resources:
     requests: {cpu: 10m, memory: 64Mi}
     limits: {memory: 256Mi}
-  # Applies to two or more replicas.
+  # PodDisruptionBudget. Applies to two or more replicas.
   podDisruptionBudget: {maxUnavailable: 1}
+  # Node selector of the pods.
   nodeSelector: {}
+  # Tolerations of the pods.
   tolerations: []
+  # Affinity rules of the pods.
   affinity: {}
+  # Priority class of the pods.
   priorityClassName: ""
+  # Annotations of the pods.
   podAnnotations: {}
+  # Flags without a value in this file. `anabranch-operator --help` lists all flags.
   extraArgs: []
-  # [{name: ANABRANCH_LOG, value: debug}]
+  # More environment variables: [{name: ANABRANCH_LOG, value: debug}]
   extraEnv: []
 
 gateway:
-  # Gateways are stateless. PRODUCTION: at least 2, so that puts continue when a node fails.
+  # Number of gateway pods. They are stateless. PRODUCTION: at least 2, so that puts continue when a node fails.
   replicas: 2
+  # CPU and memory of each pod. In-flight requests use up to 256 MiB. To change that, set --max-inflight-bytes in extraArgs.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
-    # In-flight requests use up to 256 MiB. To change that, set --max-inflight-bytes in extraArgs.
     limits: {memory: 512Mi}
   autoscaling:
-    # Requires metrics-server. Replaces `replicas`.
+    # Scale the gateways with a HorizontalPodAutoscaler. Requires metrics-server. Replaces `replicas`.
     enabled: false
+    # Minimum number of pods.
     minReplicas: 2
+    # Maximum number of pods.
     maxReplicas: 10
+    # Target CPU usage, in percent of the requested CPU.
     targetCPUUtilizationPercentage: 70
     # The `behavior` of the HorizontalPodAutoscaler.
     behavior: {}
-  # Applies to two or more replicas.
+  # PodDisruptionBudget. Applies to two or more replicas.
   podDisruptionBudget: {maxUnavailable: 1}
   # ShardPool for streams that are created through the AWS API (CreateStream). Empty: each of these streams gets its own pods.
   defaultPool: shared
@@ -103,54 +121,71 @@ gateway:
   defaultReplicationFactor: 1
   # How long a stopping pod may take to finish in-flight requests.
   terminationGracePeriodSeconds: 30
+  # Node selector of the pods.
   nodeSelector: {}
+  # Tolerations of the pods.
   tolerations: []
+  # Affinity rules of the pods.
   affinity: {}
   # Spread pods over nodes and zones if possible.
   topologySpread: true
+  # Priority class of the pods.
   priorityClassName: ""
+  # Annotations of the pods.
   podAnnotations: {}
   # Flags without a value in this file, such as --max-connections=4096. `anabranch gateway --help` lists all flags.
   extraArgs: []
+  # More environment variables, as in the `env` of a container.
   extraEnv: []
 
 # Workers run the pipes of the namespace: they send the records of streams to functions, databases and other targets.
 worker:
-  # Workers share the pipes. With two or more, a pipe continues within seconds when a node fails.
+  # Number of worker pods. They share the pipes. With two or more, a pipe continues within seconds when a node fails.
   replicas: 1
   # Secret with accessKeyId and secretAccessKey. The key needs the permissions to read the streams of all pipes. Defaults to the
   # key of credentials.create. Without any key, there are no workers.
   credentialsSecretName: ""
+  # CPU and memory of each pod. A pipe to S3 collects up to 64 MiB for each folder.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
-    # A pipe to S3 collects up to 64 MiB for each folder.
     limits: {memory: 1Gi}
+  # Node selector of the pods.
   nodeSelector: {}
+  # Tolerations of the pods.
   tolerations: []
+  # Affinity rules of the pods.
   affinity: {}
+  # Priority class of the pods.
   priorityClassName: ""
+  # Annotations of the pods.
   podAnnotations: {}
-  # `anabranch worker --help` lists all flags.
+  # Flags without a value in this file. `anabranch worker --help` lists all flags.
   extraArgs: []
+  # More environment variables, as in the `env` of a container.
   extraEnv: []
 
 # The Service for AWS clients. Their endpoint URL is http://<name>.<namespace>.svc.
 service:
-  # Defaults to the name of the release.
+  # Name of the Service. Defaults to the name of the release.
   name: ""
+  # Type of the Service.
   type: ClusterIP
   # Port without TLS, for HTTP/1.1 and HTTP/2 (h2c).
   port: 80
+  # Annotations of the Service.
   annotations: {}
-  # For type LoadBalancer.
+  # Class of the load balancer, for type LoadBalancer.
   loadBalancerClass: ""
+  # CIDR ranges that may connect, for type LoadBalancer.
   loadBalancerSourceRanges: []
+  # The `externalTrafficPolicy` of the Service.
   externalTrafficPolicy: ""
 
 tls:
   # A Secret of type kubernetes.io/tls, for example from cert-manager, with a certificate for the names of the Service. Empty:
   # no TLS. Renewed certificates take effect without a restart. PRODUCTION: without TLS, records cross the network unencrypted.
   secretName: ""
+  # Port of the Service with TLS.
   port: 443
 
 # Mutual TLS between gateways, shard pods and the operator.
@@ -161,7 +196,7 @@ internalTls:
   # between nodes unencrypted. If the cluster does not enforce NetworkPolicies, any pod can read and write them.
   secretName: ""
   # Strict: accept only TLS. Permissive: also accept plain text. To turn TLS on or off in a running installation, first upgrade
-  # to Permissive, wait until all pods have been replaced, and then upgrade to the final setting. The chart refuses an upgrade
+  # to Permissive, wait until all pods have been replaced, and then upgrade to the final setting. The chart rejects an upgrade
   # that skips a step.
   mode: Strict
   # DNS name in the certificate. It does not have to resolve.
@@ -169,29 +204,38 @@ internalTls:
 
 # The shared ShardPool, for streams without their own pods. Uninstalling the release keeps it.
 pool:
+  # Create the pool.
   create: true
+  # Name of the ShardPool.
   name: shared
   # Fixed number of pods. null: the number follows the shards, between minReplicas and maxReplicas.
   replicas: null
-  # PRODUCTION: at least 3, for three replicas of each shard on three nodes.
+  # Minimum number of pods. PRODUCTION: at least 3, for three replicas of each shard on three nodes.
   minReplicas: 1
+  # Maximum number of pods.
   maxReplicas: 10
+  # Maximum number of shard replicas on a pod. More shards require more pods.
   shardsPerPod: 100
   storage:
-    # At least 1Gi. PRODUCTION: bytes written per second × retention in seconds × 1.2 × replicas of a shard / pods. The size can
-    # be increased later, but not decreased.
+    # Size of each pod's volume. Use at least 1Gi. It can be increased later, but not decreased. PRODUCTION: see "Size a volume"
+    # in docs/storage.md.
     size: 10Gi
-    # Defaults to the default class of the cluster. PRODUCTION: a class with local disks or fast network disks, because every
-    # put waits for an fsync.
+    # Storage class of the volumes. Defaults to that of the cluster. PRODUCTION: a class with local disks or fast network disks,
+    # because every put waits for an fsync.
     storageClassName: ""
+  # CPU and memory of each pod.
   resources:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 1Gi}
   # Spread over nodes and zones: Preferred, Required (one pod per node) or Disabled.
   topologySpread: Preferred
+  # Node selector of the pods.
   nodeSelector: {}
+  # Tolerations of the pods.
   tolerations: []
+  # Affinity rules of the pods.
   affinity: {}
+  # Priority class of the pods.
   priorityClassName: ""
 
 placement:
@@ -225,6 +269,7 @@ networkPolicy:
 podMonitor:
   # auto: create a PodMonitor if the cluster has that kind (Prometheus Operator). Or true or false.
   enabled: auto
+  # Scrape interval.
   interval: 15s
   # Labels that your Prometheus selects by: {release: prometheus}.
   labels: {}
@@ -238,18 +283,23 @@ prometheus:
   labels: {}
   # Headers of queries, for example for a tenant: {X-Scope-OrgID: streams}.
   headers: {}
-  # Credentials for Prometheus: Secrets in this namespace. basicAuth needs the keys username and password.
+  # Bearer token for Prometheus: an entry of a Secret in this namespace.
   bearerToken: {secretName: "", key: token}
+  # Basic authentication for Prometheus: a Secret in this namespace with the keys username and password.
   basicAuth: {secretName: ""}
   # CA certificates for an https URL. Defaults to those of the image.
   ca: {secretName: "", key: ca.crt}
   # Install a small Prometheus that only serves the autoscaler. It replaces url for this namespace.
   install: false
+  # Image of that Prometheus.
   image: prom/prometheus:v3.5.0
+  # Pull policy of that image.
   imagePullPolicy: IfNotPresent
-  # The autoscaler reacts to a change of the load after about two scrapes.
+  # Scrape interval of that Prometheus. The autoscaler reacts to a change of the load after about two scrapes.
   scrapeInterval: 5s
+  # How long that Prometheus keeps samples.
   retention: 6h
+  # CPU and memory of that Prometheus.
   resources:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 512Mi}
@@ -259,15 +309,19 @@ prometheusRules:
   enabled: auto
   # Labels that your Prometheus selects by: {release: prometheus}.
   labels: {}
+  # Also fire the renamed alerts under their deprecated names, for Alertmanager routes and silences that still match those.
+  deprecatedAlerts: false
 
 dashboards:
-  # Grafana dashboards in ConfigMaps, which the sidecar of the Grafana chart finds by these labels.
+  # Create ConfigMaps with the Grafana dashboards.
   enabled: false
+  # Labels by which the sidecar of the Grafana chart finds the ConfigMaps.
   labels: {grafana_dashboard: "1"}
 
-# json or text.
+# Log format of all pods.
 logFormat: json
 
 # `helm test` creates a stream, puts and gets a record, and deletes the stream. It needs credentials.create or allowAnonymous.
 tests:
+  # Create the pod of `helm test`.
   enabled: true

@@ -139,7 +139,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: a, pod: shared-shards-1}
             exp_annotations:
-              summary: The disk of shared-shards-1 is almost full, so its shards refuse puts
+              summary: The disk of shared-shards-1 is almost full, so its shards reject puts
               runbook: docs/runbooks/storage-low.md
       - eval_time: 5m
         alertname: AnabranchPutsFailing

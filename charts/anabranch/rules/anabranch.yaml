@@ -81,7 +81,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards refuse puts'
+          summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards reject puts'
           runbook: docs/runbooks/storage-low.md
       - alert: AnabranchDiskCorruption
         expr: max by (namespace, pod, instance) (anabranch_store_damaged_entries) > 0

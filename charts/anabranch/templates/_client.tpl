@@ -30,7 +30,8 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* Whether the chart runs workers: they need an access key. */}}
+{{/* Whether the chart runs workers: they need an access key. `helm upgrade --reuse-values` from a release without workers has no
+     values for them. */}}
 {{- define "anabranch.hasWorker" -}}
-{{- if or .Values.worker.credentialsSecretName .Values.credentials.create .Values.allowAnonymous -}}true{{- end -}}
+{{- if and .Values.worker (or .Values.worker.credentialsSecretName .Values.credentials.create .Values.allowAnonymous) -}}true{{- end -}}
 {{- end -}}

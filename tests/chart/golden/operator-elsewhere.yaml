@@ -289,7 +289,7 @@ data:
             for: 1m
             labels: {severity: critical}
             annotations:
-              summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards refuse puts'
+              summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards reject puts'
               runbook: docs/runbooks/storage-low.md
           - alert: AnabranchDiskCorruption
             expr: max by (namespace, pod, instance) (anabranch_store_damaged_entries) > 0
@@ -858,7 +858,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: f969a737e6d78ef470f6dab27c633afeee414ec56391ba71d1b554a596811183
+        checksum/config: 774d8ede8e4e2335ba82b6e2bcabb8f3e273696cd82679df5023064169c6f57b
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:
@@ -926,7 +926,7 @@ spec:
 # kubectl port-forward -n kinesis service/anabranch 4567:80 &
 # export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…
 # export AWS_REGION=eu-west-1 AWS_ENDPOINT_URL_KINESIS=http://127.0.0.1:4567
-# aws kinesis put-record --stream-name clicks --partition-key me --data aGVsbG8=
+# printf hello | aws kinesis put-record --stream-name clicks --partition-key me --data fileb:///dev/stdin
 #
 # 3. In pods, only set the endpoint URL:
 #

@@ -1018,7 +1018,7 @@ spec:
 # kubectl port-forward -n kinesis service/anabranch 4567:8080 &
 # export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…
 # export AWS_REGION=eu-central-1 AWS_ENDPOINT_URL_KINESIS=http://127.0.0.1:4567
-# aws kinesis put-record --stream-name clicks --partition-key me --data aGVsbG8=
+# printf hello | aws kinesis put-record --stream-name clicks --partition-key me --data fileb:///dev/stdin
 #
 # 3. In pods, only set the endpoint URL:
 #
@@ -1170,7 +1170,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards refuse puts'
+            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards reject puts'
             runbook: docs/runbooks/storage-low.md
         - alert: AnabranchDiskCorruption
           expr: max by (namespace, pod, instance) (anabranch_store_damaged_entries) > 0

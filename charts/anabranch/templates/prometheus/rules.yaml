@@ -11,5 +11,17 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "rules/anabranch.yaml" | nindent 2 }}
+  {{- .Files.Get "rules/anabranch.yaml" | trim | nindent 2 }}
+    {{- if .Values.prometheusRules.deprecatedAlerts }}
+    {{- $deprecated := dict "AnabranchPrometheusUnavailable" "AnabranchAutoscalerBlind" "AnabranchDiskCorruption" "AnabranchDamage" "AnabranchPutsFailing" "AnabranchPutsFail" }}
+    - name: anabranch.deprecated
+      rules:
+        {{- range (.Files.Get "rules/anabranch.yaml" | fromYaml).groups }}
+        {{- range $rule := .rules }}
+        {{- with get $deprecated ($rule.alert | default "") }}
+        {{- list (set $rule "alert" .) | toYaml | nindent 8 }}
+        {{- end }}
+        {{- end }}
+        {{- end }}
+    {{- end }}
 {{- end }}

@@ -1,26 +1,36 @@
 #!/bin/bash
-# Check that the committed definitions are those of the Rust types: `generated.sh`. `generated.sh --write` updates them.
+# Check that the generated files match their sources: `generated.sh`. `generated.sh --write` updates them.
 #
 #   crds/yaml/               the definitions, as `crdgen` writes them
 #   charts/anabranch/crds/   a copy, because Helm packs only what lies in the chart
+#   docs/reference/          the pages that tools/reference writes
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 fresh=$(mktemp -d)
 trap 'rm -rf "$fresh"' EXIT
 # Of the whole workspace: with the features of one package alone, its dependencies would be compiled again.
-tools/setup/cargo.sh build --quiet --locked --workspace --bin crdgen
-"${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}/debug/crdgen" "$fresh"
+tools/setup/cargo.sh build --quiet --locked --workspace --bin={crdgen,anabranch,anabranch-operator,anabranch-bench}
+binaries=${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}/debug
+python=$(tools/setup/python.sh tests/requirements.txt)/bin/python
 
-failed=0
-for folder in crds/yaml charts/anabranch/crds; do
-  if [ "${1:-}" = --write ]; then
-    mkdir -p "$folder"
-    rm -f "$folder"/*.yaml
-    cp "$fresh"/*.yaml "$folder/"
-  elif ! diff --recursive --unified=1 "$folder" "$fresh"; then
-    echo "generated: $folder differs from the Rust types: run \`make generate\`" >&2
+mode=${1:-} failed=0
+# compare FOLDER FRESH
+compare() {
+  if [ "$mode" = --write ]; then
+    mkdir -p "$1"
+    rm -f "$1"/*
+    cp "$2"/* "$1/"
+  elif ! diff --recursive --unified=1 "$1" "$2"; then
+    echo "generated: $1 differs from its sources: run \`make generate\`" >&2
     failed=1
   fi
-done
+}
+
+mkdir "$fresh/crds"
+"$binaries/crdgen" "$fresh/crds"
+compare crds/yaml "$fresh/crds"
+compare charts/anabranch/crds "$fresh/crds"
+PYTHONPATH=tools "$python" -B -m reference "$binaries" "$fresh/reference"
+compare docs/reference "$fresh/reference"
 exit "$failed"

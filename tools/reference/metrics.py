@@ -1,0 +1,133 @@
+"""The page of the metrics, from the Rust sources that register them.
+
+A scrape would not do: a family without series is not exported, and most of the operator's need a cluster.
+tests/releases compares what this module finds with the scrape of a server.
+"""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from reference.markdown import SourceError, code, codes, document, table
+
+RENAMED = "dataplane/process/src/deprecated_metrics.rs"
+#: Which processes export the metrics of a source. The first prefix that matches counts.
+PROCESSES = {
+    "dataplane/consumers/": "operator, standalone",
+    "dataplane/gateway/": "gateway, standalone",
+    "dataplane/net/": "shard pod",
+    "dataplane/shard/": "shard pod, standalone",
+    "dataplane/src/cluster/pipe_metrics.rs": "worker",
+    "dataplane/state/": "shard pod, standalone",
+    "operator/": "operator",
+}
+#: The operator adds the label `namespace` to the metrics of these sources.
+BY_NAMESPACE = ("operator/src/autoscaling/", "operator/src/metrics.rs", "operator/src/pools/")
+#: Its collector builds each series by hand.
+CLIENT_METRIC = "anabranch_cloudwatch_metric"
+
+DECLARATION = re.compile(
+    r'(?:let (?P<variable>\w+) = )?(?P<callee>[\w:]+)\(\s*"(?P<name>anabranch_\w+)",\s*"(?P<help>[^"]* [^"]*)"'
+)
+CONSTRUCTOR = re.compile(r"\b(?:Int)?(?P<type>Counter|Gauge|Histogram)(?P<has_labels>Vec)?::(?:new|with_opts)\(")
+LABELS = re.compile(r'&\[((?:\s*"\w+",?)+)\s*\]|, (labels)\)')
+INTRODUCTION = """\
+Every process serves its metrics at `/metrics` of its admin port. [Monitoring](../monitoring.md) describes dashboards and
+alerts. A metric with labels appears with its first series. In the operator, the metrics of consumers have the label
+`namespace` too."""
+
+
+@dataclass(frozen=True)
+class Metric:
+    name: str
+    type: str
+    labels: tuple[str, ...]
+    help: str
+    #: Path of the file that registers it.
+    source: str
+    replaced_by: str | None = None
+
+
+def page(root: Path) -> str:
+    metrics = find(root)
+    blocks = [INTRODUCTION]
+    current = [metric for metric in metrics if not metric.replaced_by]
+    for area in sorted({_area(metric) for metric in current}):
+        rows = [(*_cells(metric), metric.help) for metric in current if _area(metric) == area]
+        blocks += [f"## `{area}_*`", table(("Metric", "Type", "Labels", "Process", "Description"), rows)]
+    rows = [(*_cells(metric), code(metric.replaced_by)) for metric in metrics if metric.replaced_by]
+    blocks += [
+        "## Deprecated",
+        "These names of earlier releases are still exported. [Upgrading](../upgrading.md#metrics) has the details.",
+        table(("Metric", "Type", "Labels", "Process", "Use instead"), rows),
+    ]
+    return document("Metric reference", "the Rust sources", blocks)
+
+
+def find(root: Path) -> list[Metric]:
+    """All metrics of the sources below `root`, by name."""
+    found: dict[str, Metric] = {}
+    mentioned: set[str] = set()
+    for path in sorted([*root.glob("dataplane/**/src/**/*.rs"), *root.glob("operator/src/**/*.rs")]):
+        source = path.relative_to(root).as_posix()
+        if source != RENAMED and not source.endswith("_test.rs"):
+            text = path.read_text(encoding="utf-8").split("#[cfg(test)]\nmod tests {")[0]
+            found |= {metric.name: metric for metric in _declared(source, text)}
+            mentioned |= set(re.findall(r'"(anabranch_[a-z]+_[a-z_]+)"', text))
+    if (root / RENAMED).exists():
+        for old, new in re.findall(r'old: "(\w+)",\s*new: "(\w+)"', (root / RENAMED).read_text(encoding="utf-8")):
+            found[old] = replace(found[new], name=old, help=f"Deprecated: use {new}", replaced_by=new)
+    if unknown := mentioned - set(found):
+        raise SourceError(f"cannot find where these metrics are created: {', '.join(sorted(unknown))}")
+    return sorted(found.values(), key=lambda metric: metric.name)
+
+
+def _declared(source: str, text: str) -> Iterator[Metric]:
+    if client := re.search(rf'const NAME: &str = "{CLIENT_METRIC}";\s*const HELP: &str =\s*"([^"]+)"', text):
+        yield Metric(CLIENT_METRIC, "summary", ("cloudwatch_namespace", "metric", "unit"), client[1], source)
+    for declaration in DECLARATION.finditer(text):
+        constructor = _constructor(text, declaration)
+        if not constructor:
+            raise SourceError(f"{source}: cannot find the type of {declaration['name']}")
+        labels = _labels(text, constructor) if constructor["has_labels"] else []
+        if source.startswith(BY_NAMESPACE) and "namespace" not in labels:
+            labels.insert(0, "namespace")
+        yield Metric(declaration["name"], constructor["type"].lower(), tuple(labels), declaration["help"], source)
+
+
+def _constructor(text: str, declaration: re.Match[str]) -> re.Match[str] | None:
+    """The call that creates the metric of a declaration."""
+    callee, start = declaration["callee"], declaration.start("callee")
+    if not callee.endswith("Opts::new"):
+        # The constructor itself, or a closure that calls it.
+        position = start if "::" in callee else text.rfind(f"let {callee} = |", 0, start)
+        return CONSTRUCTOR.search(text, position) if position >= 0 else None
+    for call in CONSTRUCTOR.finditer(text):
+        if declaration["variable"]:
+            is_argument = call.start() > start and re.match(rf"\s*{declaration['variable']}\b", text[call.end() :])
+        else:
+            is_argument = call.end() <= start and not text[call.end() : start].strip()
+        if is_argument:
+            return call
+    return None
+
+
+def _labels(text: str, constructor: re.Match[str]) -> list[str]:
+    labels = LABELS.search(text, constructor.end())
+    if labels and labels[2]:
+        labels = LABELS.search(text, text.rindex("let labels = ", 0, constructor.start()))
+    if not labels:
+        raise SourceError(f"cannot find the labels of {constructor[0]}")
+    return re.findall(r"\w+", labels[1])
+
+
+def _area(metric: Metric) -> str:
+    return "_".join(metric.name.split("_")[:2])
+
+
+def _cells(metric: Metric) -> tuple[str, str, str, str]:
+    for prefix, processes in PROCESSES.items():
+        if metric.source.startswith(prefix):
+            return code(metric.name), metric.type, codes(metric.labels), processes
+    raise SourceError(f"add {metric.source} to PROCESSES in {__name__}")

@@ -53,6 +53,11 @@ def knows_kubectl(plugin: Path, environment: Mapping[str, str] = os.environ) -> 
     return "kubectl" in done.stderr
 
 
+def runs_bench(anabranch: Path, environment: Mapping[str, str] = os.environ) -> bool:
+    """Whether `anabranch bench` finds the load generator."""
+    return "put-records" in subprocess.run([anabranch, "bench", "--help"], env=environment, capture_output=True, text=True).stdout
+
+
 @pytest.fixture(scope="session")
 def round_trip() -> Callable[[str], None]:
     """Create a stream at an endpoint, write a record and read it."""

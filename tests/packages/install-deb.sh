@@ -45,6 +45,7 @@ dpkg --install /anabranch.deb
 systemd-analyze verify $unit
 test -L /etc/systemd/system/multi-user.target.wants/anabranch.service
 kubectl-anabranch --help >/dev/null
+anabranch bench --help >/dev/null
 start
 anabranch streams create orders
 anabranch put orders hello

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from dist.release import FILES
-from packages.conftest import TESTS, knows_kubectl
+from harness import credentials
+from packages.conftest import TESTS, knows_kubectl, runs_bench
 
 (EXAMPLE,) = re.findall(r"```js\n(import [^`]*?test\(.*?)```", (FILES / "npm/README.md").read_text(), re.DOTALL)
 
@@ -18,6 +19,26 @@ SERVER = """
 import { startServer } from "anabranch";
 const server = await startServer({ flags: ["--account-id", "123456789012"] });
 console.log(server.endpoint);
+await server.stop();
+"""
+
+ENDPOINTS = """
+test("every service goes to the server, unless it has another one", () => {
+  expect(process.env.AWS_ENDPOINT_URL_KINESIS).toMatch("http://127.0.0.1:");
+  expect(process.env.AWS_ENDPOINT_URL_DYNAMODB).toBe(process.env.AWS_ENDPOINT_URL_KINESIS);
+  expect(process.env.AWS_ENDPOINT_URL_CLOUDWATCH).toBe(process.env.AWS_ENDPOINT_URL_KINESIS);
+  expect(process.env.AWS_ENDPOINT_URL_STS).toBe(process.env.OWN_STS ?? process.env.AWS_ENDPOINT_URL_KINESIS);
+});
+"""
+
+WITH_CREDENTIALS = """
+import { Kinesis } from "@aws-sdk/client-kinesis";
+import { startServer } from "anabranch";
+const [file, accessKeyId, secretAccessKey] = process.argv.slice(2);
+const server = await startServer({ flags: ["--credentials", file, "--region=eu-west-1"], accessKeyId, secretAccessKey });
+console.log((await new Kinesis(server.clientOptions).listStreams({})).StreamNames);
+const other = new Kinesis({ ...server.clientOptions, credentials: { accessKeyId: "other", secretAccessKey } });
+console.log(await other.listStreams({}).catch((error) => error.name));
 await server.stop();
 """
 
@@ -60,12 +81,13 @@ def run(project: Path, *command: str | Path) -> str:
 def test_commands_start_the_program(project):
     assert run(project, "npx", "anabranch", "--version").startswith("anabranch ")
     assert knows_kubectl(project / "node_modules/.bin/kubectl-anabranch", variables(project))
+    assert runs_bench(project / "node_modules/.bin/anabranch", variables(project))
 
 
 def test_vitest(project):
     (project / "vitest.config.mjs").write_text('export default { test: { globals: true, globalSetup: "anabranch/setup" } };')
     (project / "it.test.mjs").write_text(EXAMPLE)
-    assert "1 passed" in run(project, "vitest", "run")
+    assert "1 passed" in run(project, "vitest", "run", "it.test.mjs")
 
 
 def test_jest(project):
@@ -73,6 +95,19 @@ def test_jest(project):
     # Without Babel, Jest does not understand `import`.
     (project / "it.test.js").write_text(re.sub(r"import (.*) from (.*);", r"const \1 = require(\2);", EXAMPLE))
     assert "1 passed" in run(project, "jest", "it.test.js")
+
+
+@pytest.mark.parametrize("own", [(), ("OWN_STS=http://127.0.0.1:8000", "AWS_ENDPOINT_URL_STS=http://127.0.0.1:8000")])
+def test_setup_sets_every_endpoint(project, own):
+    (project / "jest.config.js").write_text('module.exports = { globalSetup: "anabranch/setup" };')
+    (project / "endpoints.test.js").write_text(ENDPOINTS)
+    assert "1 passed" in run(project, "env", *own, "jest", "endpoints.test.js")
+
+
+def test_server_with_credentials(project):
+    (project / "credentials.mjs").write_text(WITH_CREDENTIALS)
+    arguments = [credentials.write(project / "keys.yaml"), credentials.OWNER.access_key, credentials.OWNER.secret_key]
+    assert run(project, "node", "--no-warnings", "credentials.mjs", *arguments) == "[]\nUnrecognizedClientException\n"
 
 
 def test_server_without_a_test_runner(project):

@@ -12,13 +12,17 @@ from pathlib import Path
 import pytest
 
 from harness.server import Server, free_port
+from packages.conftest import runs_bench
 
 
 def test_archive(package, round_trip, tmp_path, monkeypatch):
     subprocess.run(["tar", "--extract", "--file", package("anabranch-*-linux-*.tar.gz"), "--directory", tmp_path], check=True)
     (folder,) = tmp_path.iterdir()
     assert "complete" in (folder / "completions/anabranch.bash").read_text()
-    assert "tokio" in (folder / "THIRD-PARTY-LICENSES").read_text()
+    licences = (folder / "THIRD-PARTY-LICENSES").read_text()
+    # The last two are in the licence texts of Preact and uPlot.
+    assert all(text in licences for text in ("tokio", "preact", "uplot", "Jason Miller", "Leon Sorokin"))
+    assert runs_bench(folder / "anabranch")
     # krew refuses links.
     assert not any(path.is_symlink() for path in folder.rglob("*"))
     monkeypatch.setenv("ANABRANCH_BIN", str(folder / "anabranch"))

@@ -31,9 +31,10 @@ def test_krew_manifest_has_the_checksum_of_the_archive(packages, package):
 def test_bill_of_materials_lists_what_is_linked(package):
     document = json.loads(package("*.cdx.json").read_text())
     names = {component["name"] for component in document["components"]}
-    assert names >= {"anabranch-store-rocksdb", "libc6", "rocksdb", "tokio"}
-    # It is a macro.
-    assert "serde_derive" not in names
+    assert names >= {"anabranch-bench", "anabranch-store-rocksdb", "libc6", "rocksdb", "tokio"}
+    assert names >= {"@preact/signals", "@preact/signals-core", "preact", "uplot"}
+    # A macro and a build tool.
+    assert not names & {"serde_derive", "vite"}
     known = {component["bom-ref"] for component in document["components"]} | {"anabranch"}
     for entry in document["dependencies"]:
         assert known >= {entry["ref"], *entry["dependsOn"]}

@@ -30,7 +30,12 @@ def main() -> None:
         shutil.rmtree(options.target, ignore_errors=True)
         options.target.mkdir(parents=True)
         release = Release(
-            options.target, Path(scratch), anabranch.release_binary(), options.address.rstrip("/"), options.image, options.compression
+            options.target,
+            Path(scratch),
+            anabranch.release_binary(),
+            options.address.rstrip("/"),
+            options.image,
+            options.compression,
         )
         _build(release, programs)
     packages = sorted(options.target.iterdir())

@@ -31,6 +31,7 @@ PLATFORM = """\
     bin: anabranch
     files:
     - {{from: {name}/anabranch, to: .}}
+    - {{from: {name}/anabranch-bench, to: .}}
     - {{from: {name}/LICENSE, to: .}}
 """
 
@@ -38,7 +39,7 @@ PLATFORM = """\
 def build(release: Release, program: Program) -> None:
     name = _name(release, program)
     folder = release.stage(name)
-    shutil.copy(program.path, folder / "anabranch")
+    program.install(folder)
     shutil.copy(FILES / "archive/README.md", folder)
     documents.write_licences(folder)
     completions = folder / "completions"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Compile `anabranch` for 64-bit ARM, start it once in an emulator, and print its folder. The first time takes half an hour to an
-# hour on two cores.
+# Compile `anabranch` and `anabranch-bench` for 64-bit ARM, start the first in an emulator, and print their folder. The first time
+# takes half an hour to an hour on two cores.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=aarch64-unknown-linux-gnu
@@ -15,6 +15,6 @@ export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=$tools-gcc
 # The packages contain no line tables.
 export CARGO_PROFILE_RELEASE_DEBUG=false
 
-cargo build --release --locked --package anabranch --target "$target" >&2
+cargo build --release --locked --package anabranch --package anabranch-bench --target "$target" >&2
 qemu-aarch64-static -L "/usr/$tools" "$CARGO_TARGET_DIR/$target/release/anabranch" --version >&2
 echo "$CARGO_TARGET_DIR/$target/release"

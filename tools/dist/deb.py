@@ -30,7 +30,7 @@ Description: Server for the Amazon Kinesis Data Streams API
 def build(release: Release, program: Program) -> None:
     architecture = program.architecture.name
     root = release.stage(f"deb-{architecture}")
-    archives.copy(program.path, root / "usr/bin/anabranch")
+    program.install(root / "usr/bin")
     (root / "usr/bin" / KUBECTL_PLUGIN).symlink_to("anabranch")
     archives.copy(FILES / "deb/anabranch.service", root / "usr/lib/systemd/system/anabranch.service")
     archives.copy(FILES / "deb/anabranch.yaml", root / CONFIGURATION)

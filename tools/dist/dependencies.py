@@ -1,7 +1,7 @@
 """What is linked into the programs: a bill of materials in the format CycloneDX, and the licences.
 
-A crate counts if `anabranch` or `anabranch-operator` depends on it, directly or not. Crates for builds, tests and macros are not
-in the programs.
+A crate counts if one of `PACKAGES` depends on it, directly or not. Crates for builds, tests and macros are not in the programs.
+An npm package counts if the console needs it at run time.
 """
 
 from __future__ import annotations
@@ -11,19 +11,24 @@ import json
 import platform
 import subprocess
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from urllib.parse import quote
 
 from dist.release import ROOT, Program, Release, source_date
 from image import debian, oci
 
-PACKAGES = ("anabranch", "anabranch-operator")
+PACKAGES = ("anabranch", "anabranch-bench", "anabranch-operator")
+#: The crate that contains the pages of the console, and their sources.
+CONSOLE, CONSOLE_SOURCES = "anabranch-console", ROOT / "dataplane/console/ui"
 TARGET = f"{platform.machine()}-unknown-linux-gnu"
 LICENCES = ("LICEN[CS]E*", "COPYING*", "NOTICE*")
 
 
 @dataclass(frozen=True)
-class Crate:
+class Library:
+    #: `cargo` or `npm`, as in a package URL.
+    registry: str
     name: str
     version: str
     licence: str
@@ -34,17 +39,53 @@ class Crate:
 
     @property
     def reference(self) -> str:
-        return f"pkg:cargo/{self.name}@{self.version}"
+        return f"pkg:{self.registry}/{quote(self.name)}@{self.version}"
 
 
 @functools.cache
-def crates() -> dict[str, Crate]:
+def libraries() -> dict[str, Library]:
+    """The crates and the npm packages in the programs, by their ID."""
+    found, packages = dict(crates()), _npm_packages()
+    console = next(identity for identity, crate in found.items() if crate.name == CONSOLE)
+    direct = json.loads((CONSOLE_SOURCES / "package.json").read_text())["dependencies"]
+    found[console] = replace(found[console], dependencies=(*found[console].dependencies, *map("node_modules/{}".format, direct)))
+    return found | packages
+
+
+def _npm_packages() -> dict[str, Library]:
+    """The npm packages in the pages of the console, by their path in its lock file."""
+    script = ROOT / "tools/setup/console.sh"
+    modules = Path(subprocess.run([script], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
+    locked = json.loads((CONSOLE_SOURCES / "package-lock.json").read_text())["packages"]
+
+    def installed(name: str, user: str) -> str:
+        """Node.js looks below the package that needs it, then below each one above."""
+        paths = (str(folder / "node_modules" / name) for folder in (Path(user), *Path(user).parents))
+        return next(path for path in paths if path in locked)
+
+    return {
+        path: Library(
+            "npm",
+            path.rpartition("node_modules/")[2],
+            package["version"],
+            package.get("license", "NOASSERTION"),
+            modules.parent / path,
+            True,
+            tuple(installed(name, path) for name in package.get("dependencies", {})),
+        )
+        for path, package in locked.items()
+        if path and not package.get("dev")
+    }
+
+
+@functools.cache
+def crates() -> dict[str, Library]:
     """The linked crates by their ID."""
     command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", TARGET]
     metadata = json.loads(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout)
     packages = {package["id"]: package for package in metadata["packages"]}
     nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}
-    found: dict[str, Crate] = {}
+    found: dict[str, Library] = {}
     waiting = [package["id"] for package in packages.values() if package["name"] in PACKAGES and package["source"] is None]
     while waiting:
         identity = waiting.pop()
@@ -57,7 +98,8 @@ def crates() -> dict[str, Crate]:
         ]
         waiting += needs
         package = packages[identity]
-        found[identity] = Crate(
+        found[identity] = Library(
+            "cargo",
             package["name"],
             package["version"],
             # A slash is an old form of "or".
@@ -74,25 +116,25 @@ def _is_macro(package: dict) -> bool:
 
 
 def write_bill_of_materials(release: Release, program: Program) -> None:
-    linked = crates()
+    linked = libraries()
     top = {"type": "application", "name": "anabranch", "version": release.version, "bom-ref": "anabranch"}
     components = [
         {
             "type": "library",
-            "bom-ref": crate.reference,
-            "name": crate.name,
-            "version": crate.version,
-            "licenses": [{"expression": crate.licence}],
-            "purl": crate.reference,
+            "bom-ref": library.reference,
+            "name": library.name,
+            "version": library.version,
+            "licenses": [{"expression": library.licence}],
+            "purl": library.reference,
         }
-        for crate in linked.values()
+        for library in linked.values()
     ]
     dependencies = [
-        {"ref": crate.reference, "dependsOn": [linked[needed].reference for needed in crate.dependencies]}
-        for crate in linked.values()
+        {"ref": library.reference, "dependsOn": [linked[needed].reference for needed in library.dependencies]}
+        for library in linked.values()
     ]
     system = _system_libraries(program)
-    own = [crate.reference for crate in linked.values() if crate.name in PACKAGES and not crate.published]
+    own = [library.reference for library in linked.values() if library.name in PACKAGES and not library.published]
     dependencies.append({"ref": "anabranch", "dependsOn": own + [component["bom-ref"] for component in system]})
     document = {
         "bomFormat": "CycloneDX",
@@ -125,14 +167,14 @@ def _system_libraries(program: Program) -> list[dict]:
 
 @functools.cache
 def licences() -> str:
-    """The licence texts of the linked crates, each text once."""
+    """The licence texts of the libraries, each text once."""
     texts: dict[str, list[str]] = {}
-    for crate in (crate for crate in crates().values() if crate.published):
+    for library in (library for library in libraries().values() if library.published):
         # Some crates contain a C library, with its licence in a folder below.
         patterns = [pattern for name in LICENCES for pattern in (name, f"*/{name}")]
-        files = [file for pattern in patterns for file in sorted(crate.folder.glob(pattern)) if file.is_file()]
-        for text in [file.read_text(errors="replace").strip() for file in files] or [f"Licence: {crate.licence}"]:
-            texts.setdefault(text, []).append(f"{crate.name} {crate.version}")
+        files = [file for pattern in patterns for file in sorted(library.folder.glob(pattern)) if file.is_file()]
+        for text in [file.read_text(errors="replace").strip() for file in files] or [f"Licence: {library.licence}"]:
+            texts.setdefault(text, []).append(f"{library.name} {library.version}")
     separator = "\n\n" + "=" * 100 + "\n"
     parts = [f"{', '.join(dict.fromkeys(users))}\n\n{text}" for text, users in texts.items()]
     return separator.join(["Anabranch contains these libraries. Each has the licence below its name.", *parts]) + "\n"

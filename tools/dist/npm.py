@@ -16,7 +16,7 @@ from dist.release import ARCHITECTURES, FILES, KUBECTL_PLUGIN, Program, Release
 def build_platform(release: Release, program: Program) -> None:
     platform = f"linux-{program.architecture.node}"
     folder = release.stage(f"npm-{platform}") / "package"
-    archives.copy(program.path, folder / "anabranch")
+    program.install(folder)
     documents.write_licences(folder)
     _describe(
         release,

@@ -6,6 +6,7 @@ import functools
 import os
 import platform
 import re
+import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +17,8 @@ from image.anabranch import ROOT, version
 FILES = Path(__file__).parent / "files"
 #: The program has this name too, so that `kubectl anabranch` finds it.
 KUBECTL_PLUGIN = "kubectl-anabranch"
+#: What every package installs, in one folder: `anabranch bench` looks for `anabranch-bench` beside itself.
+BINARIES = ("anabranch", "anabranch-bench")
 
 
 @dataclass(frozen=True)
@@ -58,7 +61,7 @@ class Release:
 
 @dataclass(frozen=True)
 class Program:
-    """`anabranch` without symbols. A panic still names its line."""
+    """`anabranch`, with the other binaries beside it, without symbols. A panic still names its line."""
 
     architecture: Architecture
     path: Path
@@ -66,6 +69,12 @@ class Program:
     libraries: tuple[str, ...]
     #: The oldest glibc that it starts with, such as `2.34`.
     glibc: str
+
+    def install(self, folder: Path) -> None:
+        """Copy the binaries into a package."""
+        folder.mkdir(parents=True, exist_ok=True)
+        for name in BINARIES:
+            shutil.copy(self.path.with_name(name), folder / name)
 
 
 @functools.cache
@@ -82,15 +91,17 @@ def native() -> str:
 
 
 def program(architecture: str, built: Path, scratch: Path) -> Program:
-    """Strip a program and read what it needs."""
+    """Strip a program and the binaries beside it, and read what they need."""
     found = ARCHITECTURES[architecture]
     stripped = scratch / architecture / "anabranch"
     stripped.parent.mkdir(parents=True)
     tools = "" if architecture == native() else f"{found.machine}-linux-gnu-"
-    subprocess.run([f"{tools}strip", "--strip-all", "-o", stripped, built], check=True)
+    binaries = [stripped.with_name(name) for name in BINARIES]
+    for binary in binaries:
+        subprocess.run([f"{tools}strip", "--strip-all", "-o", binary, built.with_name(binary.name)], check=True)
     about = subprocess.run(
-        ["readelf", "--wide", "--dynamic", "--version-info", stripped], check=True, capture_output=True, text=True
+        ["readelf", "--wide", "--dynamic", "--version-info", *binaries], check=True, capture_output=True, text=True
     )
-    libraries = tuple(re.findall(r"\(NEEDED\).*\[(.+)\]", about.stdout))
+    libraries = tuple(dict.fromkeys(re.findall(r"\(NEEDED\).*\[(.+)\]", about.stdout)))
     versions = {tuple(map(int, text.split("."))) for text in re.findall(r"Name: GLIBC_([\d.]+)", about.stdout)}
     return Program(found, stripped, libraries, ".".join(map(str, max(versions))))

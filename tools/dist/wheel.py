@@ -41,7 +41,7 @@ def build(release: Release, program: Program) -> None:
     for file in (FILES / "python/anabranch").iterdir():
         if file.is_file():
             archives.copy(file, root / "anabranch" / file.name)
-    archives.copy(program.path, root / "anabranch/bin/anabranch")
+    program.install(root / "anabranch/bin")
 
     about = root / f"anabranch-{release.version}.dist-info"
     documents.write_licences(about / "licenses")

@@ -19,8 +19,8 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 USER = 65532
 CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 TIME_ZONES = Path("/usr/share/zoneinfo")
-# The operator is part of the image as soon as it has been built.
-PROGRAMS = ("anabranch", "anabranch-operator")
+# Each one after the first is part of the image as soon as it has been built.
+PROGRAMS = ("anabranch", "anabranch-operator", "anabranch-bench")
 
 
 def version() -> str:
@@ -38,7 +38,10 @@ def release_binary() -> Path:
     """`anabranch` as `make build` builds it. The other binaries are beside it."""
     cache = Path(os.environ.get("ANABRANCH_CACHE") or Path.home() / ".cache" / "anabranch")
     target = Path(os.environ.get("CARGO_TARGET_DIR") or cache / "target")
-    return Path(os.environ.get("ANABRANCH_BIN") or target / "release" / "anabranch")
+    binary = Path(os.environ.get("ANABRANCH_BIN") or target / "release" / "anabranch")
+    if binary.is_symlink() and binary.resolve() == (target / "debug" / "anabranch").resolve():
+        raise SystemExit(f"{binary} is the link of `make run` to the dev build: run `make build` first")
+    return binary
 
 
 def build(target: Path, built: Path) -> tuple[str, str]:

@@ -7,15 +7,18 @@ export interface Server {
     region: string;
     credentials: { accessKeyId: string; secretAccessKey: string };
   };
-  /** The environment variables with which every AWS SDK uses this server for Kinesis. */
+  /** The environment variables with which every AWS SDK uses this server for Kinesis, DynamoDB, CloudWatch and STS. */
   environment: Record<string, string>;
   /** Stop the server and delete its data. */
   stop(): Promise<void>;
 }
 
 export interface Options {
-  /** Flags of `anabranch standalone`. The defaults are `--allow-anonymous --no-limits`. */
+  /** Flags of `anabranch standalone`. The defaults are `--no-limits` and, without `--credentials`, `--allow-anonymous`. */
   flags?: string[];
+  /** With `--credentials`: the access key for `clientOptions` and `environment`. */
+  accessKeyId?: string;
+  secretAccessKey?: string;
   /** How long to wait for the server, in milliseconds. The default is 30,000. */
   startTimeout?: number;
 }

@@ -8,6 +8,8 @@ const { setTimeout: sleep } = require("node:timers/promises");
 
 const REGION = "us-east-1";
 const ACCESS_KEY = "anabranch";
+/** The AWS services that the server answers, as the variables `AWS_ENDPOINT_URL_…` name them. */
+const SERVICES = ["KINESIS", "DYNAMODB", "CLOUDWATCH", "STS"];
 
 /** The path of the program `anabranch`, which is in the package for this platform. */
 function program() {
@@ -31,8 +33,17 @@ function remove(directory) {
   }
 }
 
+/** The value of `NAME VALUE` or `NAME=VALUE` in the flags. */
+function flagValue(flags, name) {
+  const words = flags.map(String);
+  if (words.includes(name)) return words[words.indexOf(name) + 1];
+  return words.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1);
+}
+
 /** Start a server on a free port, with its data in a temporary directory, and wait until it is ready. */
-async function startServer({ flags = [], startTimeout = 30_000 } = {}) {
+async function startServer({ flags = [], startTimeout = 30_000, accessKeyId = ACCESS_KEY, secretAccessKey = ACCESS_KEY } = {}) {
+  const region = flagValue(flags, "--region") ?? REGION;
+  const hasCredentials = flagValue(flags, "--credentials") || process.env.ANABRANCH_CREDENTIALS;
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), "anabranch-"));
   const log = path.join(directory, "server.log");
   const output = fs.openSync(log, "w");
@@ -44,7 +55,7 @@ async function startServer({ flags = [], startTimeout = 30_000 } = {}) {
       ANABRANCH_LISTEN: "127.0.0.1:0",
       ANABRANCH_ADMIN_LISTEN: "off",
       ANABRANCH_DATA_DIR: path.join(directory, "data"),
-      ANABRANCH_ALLOW_ANONYMOUS: "true",
+      ANABRANCH_ALLOW_ANONYMOUS: hasCredentials ? "false" : "true",
       ANABRANCH_NO_LIMITS: "true",
       ANABRANCH_REGION: REGION,
       ANABRANCH_LOG: "info",
@@ -79,12 +90,12 @@ async function startServer({ flags = [], startTimeout = 30_000 } = {}) {
       const endpoint = `http://${JSON.parse(ready).fields.listen}`;
       return {
         endpoint,
-        clientOptions: { endpoint, region: REGION, credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: ACCESS_KEY } },
+        clientOptions: { endpoint, region, credentials: { accessKeyId, secretAccessKey } },
         environment: {
-          AWS_ENDPOINT_URL_KINESIS: endpoint,
-          AWS_REGION: REGION,
-          AWS_ACCESS_KEY_ID: ACCESS_KEY,
-          AWS_SECRET_ACCESS_KEY: ACCESS_KEY,
+          ...Object.fromEntries(SERVICES.map((service) => [`AWS_ENDPOINT_URL_${service}`, endpoint])),
+          AWS_REGION: region,
+          AWS_ACCESS_KEY_ID: accessKeyId,
+          AWS_SECRET_ACCESS_KEY: secretAccessKey,
         },
         stop,
       };

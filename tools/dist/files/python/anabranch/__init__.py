@@ -20,16 +20,24 @@ __all__ = ["PROGRAM", "Server"]
 PROGRAM = Path(__file__).parent / "bin" / "anabranch"
 REGION = "us-east-1"
 ACCESS_KEY = "anabranch"
+#: The AWS services that the server answers, as the variables `AWS_ENDPOINT_URL_…` name them.
+SERVICES = ("KINESIS", "DYNAMODB", "CLOUDWATCH", "STS")
 
 
 class Server:
     """A server on a free port, with its data in a temporary directory.
 
-    `flags` are those of `anabranch standalone`. The defaults are `--allow-anonymous --no-limits`.
+    `flags` are those of `anabranch standalone`. The defaults are `--no-limits` and, without `--credentials`,
+    `--allow-anonymous`. With `--credentials`, `access_key_id` and `secret_access_key` name the key for clients.
     """
 
-    def __init__(self, *flags: str, start_timeout: float = 30.0) -> None:
+    def __init__(
+        self, *flags: str, start_timeout: float = 30.0, access_key_id: str = ACCESS_KEY, secret_access_key: str = ACCESS_KEY
+    ) -> None:
         self.flags = flags
+        self.access_key_id = access_key_id
+        self.secret_access_key = secret_access_key
+        self.region = self._flag("--region") or REGION
         self.start_timeout = start_timeout
         #: URL of the Kinesis API. Set when the server has started.
         self.endpoint_url = ""
@@ -41,31 +49,32 @@ class Server:
         """For `boto3.client` and `boto3.resource`."""
         return {
             "endpoint_url": self.endpoint_url,
-            "region_name": REGION,
-            "aws_access_key_id": ACCESS_KEY,
-            "aws_secret_access_key": ACCESS_KEY,
+            "region_name": self.region,
+            "aws_access_key_id": self.access_key_id,
+            "aws_secret_access_key": self.secret_access_key,
         }
 
     @property
     def environment(self) -> dict[str, str]:
-        """The environment variables with which every AWS SDK uses this server for Kinesis."""
+        """The environment variables with which every AWS SDK uses this server for Kinesis, DynamoDB, CloudWatch and STS."""
         return {
-            "AWS_ENDPOINT_URL_KINESIS": self.endpoint_url,
-            "AWS_REGION": REGION,
-            "AWS_DEFAULT_REGION": REGION,
-            "AWS_ACCESS_KEY_ID": ACCESS_KEY,
-            "AWS_SECRET_ACCESS_KEY": ACCESS_KEY,
+            **{f"AWS_ENDPOINT_URL_{service}": self.endpoint_url for service in SERVICES},
+            "AWS_REGION": self.region,
+            "AWS_DEFAULT_REGION": self.region,
+            "AWS_ACCESS_KEY_ID": self.access_key_id,
+            "AWS_SECRET_ACCESS_KEY": self.secret_access_key,
         }
 
     def start(self) -> Server:
         """Start the server and wait until it is ready."""
         self._directory = Path(tempfile.mkdtemp(prefix="anabranch-"))
+        has_credentials = self._flag("--credentials") or os.environ.get("ANABRANCH_CREDENTIALS")
         # Flags take precedence over environment variables.
         settings = {
             "ANABRANCH_LISTEN": "127.0.0.1:0",
             "ANABRANCH_ADMIN_LISTEN": "off",
             "ANABRANCH_DATA_DIR": str(self._directory / "data"),
-            "ANABRANCH_ALLOW_ANONYMOUS": "true",
+            "ANABRANCH_ALLOW_ANONYMOUS": "false" if has_credentials else "true",
             "ANABRANCH_NO_LIMITS": "true",
             "ANABRANCH_REGION": REGION,
             "ANABRANCH_LOG": "info",
@@ -102,6 +111,16 @@ class Server:
 
     def __exit__(self, *error: object) -> None:
         self.stop()
+
+    def _flag(self, name: str) -> str | None:
+        """The value of `NAME VALUE` or `NAME=VALUE` in the flags."""
+        words = [str(flag) for flag in self.flags]
+        for index, word in enumerate(words):
+            if word == name and index + 1 < len(words):
+                return words[index + 1]
+            if word.startswith(f"{name}="):
+                return word.partition("=")[2]
+        return None
 
     def _wait(self, log: Path) -> str:
         """Wait for the log entry `ready`, which names the address."""

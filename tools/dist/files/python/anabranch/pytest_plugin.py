@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 import pytest
@@ -18,7 +19,13 @@ def anabranch() -> Iterator[Server]:
 
 @pytest.fixture
 def anabranch_environment(anabranch: Server, monkeypatch: pytest.MonkeyPatch) -> Server:
-    """The same server. During the test, every AWS SDK uses it for Kinesis."""
+    """The same server. During the test, every AWS SDK uses it for Kinesis, DynamoDB, CloudWatch and STS.
+
+    A service that already has another endpoint than Kinesis keeps it, such as a local DynamoDB.
+    """
+    kinesis = os.environ.get("AWS_ENDPOINT_URL_KINESIS")
     for name, value in anabranch.environment.items():
-        monkeypatch.setenv(name, value)
+        is_elsewhere = name.startswith("AWS_ENDPOINT_URL_") and os.environ.get(name) not in (None, "", kinesis)
+        if not is_elsewhere:
+            monkeypatch.setenv(name, value)
     return anabranch

@@ -59,6 +59,8 @@ SERVER = (*RUST, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**", *HARN
 KUBERNETES = (*SERVER, "operator", "charts", "tests/cluster", "tools/image")
 # The packages contain documents, which are tests too.
 PACKAGED = ("Cargo.toml", "Cargo.lock", "crds", "dataplane", "operator", "charts", "LICENSE")
+# Without `DOCUMENTS`, which would exclude the generated pages.
+GENERATED = (*PACKAGED, "docs/reference", "tests/bench", "tests/boundaries", "tools/reference")
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
 BUILT = ("python", "build")
 RELEASE_BINARY = 'ANABRANCH_BIN="$CARGO_TARGET_DIR/release/anabranch"'
@@ -138,6 +140,21 @@ PARTS = (
         (*BUILT, "kubernetes"),
         nightly=True,
     ),
+    Part(
+        "install",
+        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 install",
+        Lane.WAITING,
+        (*PACKAGED, *HARNESS, "*Cargo.toml", "Dockerfile", ".dockerignore", "Makefile", "README.md", "docs", "tests/install"),
+        BUILT,
+    ),
+    Part(
+        "opentofu",
+        "tools/setup/pytest.sh 0 api/opentofu",
+        Lane.WAITING,
+        (*PACKAGED, *HARNESS, "tests/api/opentofu", "docs/clients.md"),
+        BUILT,
+        nightly=True,
+    ),
     # It starts four Flink clusters, which takes two minutes of processor time.
     Part("flink", "tests/api/flink/test.sh", Lane.WAITING, (*SERVER, "tests/api/flink"), BUILT, nightly=True),
     sdk("moto"),
@@ -149,10 +166,10 @@ PARTS = (
         "chart",
         "tests/chart/test.sh",
         Lane.WAITING,
-        ("charts", "crds", "tests/chart", "tests/cluster", "tools/setup"),
+        ("charts", "crds", "tests/chart", "tests/cluster", "tests/releases/interfaces", "tools/setup"),
         ("kubernetes",),
     ),
-    check("generated", "tests/boundaries/generated.sh", "Cargo.lock", "crds", "charts", needs=("rocksdb",)),
+    check("generated", "tests/boundaries/generated.sh", *GENERATED, needs=("rocksdb", "python")),
     check("lints", f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
     check("unit", "tools/setup/unit.sh", *WORKSPACE, needs=("rocksdb", "python")),
     Part("simulation", "tests/simulation/run", inputs=(*RUST, "tests/simulation"), needs=("rocksdb",)),

@@ -105,7 +105,7 @@ def _constructor(text: str, declaration: re.Match[str]) -> re.Match[str] | None:
         return CONSTRUCTOR.search(text, position) if position >= 0 else None
     for call in CONSTRUCTOR.finditer(text):
         if declaration["variable"]:
-            is_argument = call.start() > start and re.match(rf"\s*{declaration['variable']}\b", text[call.end() :])
+            is_argument = call.start() > start and bool(re.match(rf"\s*{declaration['variable']}\b", text[call.end() :]))
         else:
             is_argument = call.end() <= start and not text[call.end() : start].strip()
         if is_argument:

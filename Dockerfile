@@ -1,23 +1,30 @@
 # Anabranch's image for people with a builder: `docker build --tag anabranch .`, for more than one architecture
 # `docker buildx build --platform linux/amd64,linux/arm64 .`. `make image` makes the same one without a container engine.
+#
+# The commands write only below their WORKDIR, so that tests/install/test_dockerfile.py can run them without Docker.
+
+FROM node:22-bookworm-slim AS console
+WORKDIR /ui
+COPY dataplane/console/ui .
+RUN npm ci --no-audit --no-fund && npm run build
 
 FROM rust:1.95-bookworm AS build
-# What `tools/setup/packages.sh build` installs: clang reads RocksDB's headers, mold links.
+# clang reads RocksDB's headers.
 RUN apt-get update \
- && apt-get install --yes --no-install-recommends clang libclang-dev mold pkg-config ca-certificates tzdata \
+ && apt-get install --yes --no-install-recommends clang libclang-dev pkg-config ca-certificates tzdata \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-# The base's own compiler: without this, rust-toolchain.toml would have rustup fetch whichever is the newest.
-RUN RUSTUP_TOOLCHAIN=$RUST_VERSION CARGO_TARGET_DIR=/target \
-      cargo build --release --locked --package anabranch --package anabranch-operator \
- && mkdir -p /image/etc /image/usr/local/bin /image/usr/share \
- && for program in anabranch anabranch-operator; do \
-      strip --strip-debug -o /image/usr/local/bin/$program /target/release/$program || exit 1; \
+COPY --from=console /ui/dist pages
+RUN ANABRANCH_CONSOLE_PAGES="$PWD/pages" \
+      cargo build --release --locked --package anabranch --package anabranch-operator --package anabranch-bench \
+ && mkdir -p image/etc image/usr/local/bin image/usr/share \
+ && for binary in anabranch anabranch-operator anabranch-bench; do \
+      strip --strip-debug -o image/usr/local/bin/$binary target/release/$binary || exit 1; \
     done
 
-# A base as distroless ones are: the loader and the libraries that the programs ask for, certificates, time zones, one user.
-RUN set -eux; cd /image; \
+# A base as distroless ones are: the loader and the libraries that the binaries ask for, certificates, time zones, one user.
+RUN set -eux; cd image; \
     for library in $(ldd usr/local/bin/* | grep -o '/[^ ]* (0x' | cut -d' ' -f1 | sort -u); do \
       install -D --mode=755 "$(realpath "$library")" ".$library"; \
     done; \
@@ -31,7 +38,7 @@ RUN set -eux; cd /image; \
     install -d --mode=700 --owner=65532 --group=65532 home/nonroot var/lib/anabranch
 
 FROM scratch
-COPY --from=build /image /
+COPY --from=build /src/image /
 ENV PATH=/usr/local/bin SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt HOME=/home/nonroot
 USER 65532:65532
 LABEL org.opencontainers.image.title="Anabranch" \

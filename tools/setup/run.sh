@@ -2,10 +2,23 @@
 # Start standalone for a person at a terminal: data in a directory of theirs, and the first three commands to type.
 set -euo pipefail
 here=$(dirname "$0")
-cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
+target=${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}
 data=${ANABRANCH_DATA_DIR:-${XDG_DATA_HOME:-$HOME/.local/share}/anabranch}
 listen=${ANABRANCH_LISTEN:-127.0.0.1:4567}
 admin=${ANABRANCH_ADMIN_LISTEN:-127.0.0.1:9567}
+
+if [ "${ANABRANCH_PROFILE:-dev}" = dev ]; then
+  binary=${ANABRANCH_BIN:-$target/debug/anabranch}
+  profile="the dev profile, which builds faster. For full speed: make run PROFILE=release"
+  # Scripts know this path from the releases in which `make run` built it. Cargo replaces the link in a release build.
+  if [ ! -e "$target/release/anabranch" ]; then
+    mkdir -p "$target/release"
+    ln --symbolic --force ../debug/anabranch "$target/release/anabranch"
+  fi
+else
+  binary=${ANABRANCH_BIN:-$target/release/anabranch}
+  profile="the release profile. For quick rebuilds: make run PROFILE=dev"
+fi
 
 aws=aws
 if ! command -v aws >/dev/null; then
@@ -14,18 +27,20 @@ if ! command -v aws >/dev/null; then
 fi
 mkdir -p "$data"
 
+# Version 1 of the aws CLI stores the value of --data as it is, and version 2 decodes it as Base64. Both read a file unchanged.
 cat <<TEXT
 
-Anabranch answers on http://$listen. See what it does: http://$admin/console/
+Anabranch answers on http://$listen. The console is at http://$admin/console/
+The binary is $binary
+It was built with $profile
 The data is in $data
 Ctrl-C stops it; nothing acknowledged is lost. In another terminal:
 
   export AWS_ENDPOINT_URL=http://$listen AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any
 
   $aws kinesis create-stream --stream-name hello --shard-count 1
-  $aws kinesis put-record --stream-name hello --partition-key river --data SGVsbG8h
-  $aws kinesis get-records --shard-iterator "\$($aws kinesis get-shard-iterator --stream-name hello --shard-id shardId-000000000000 --shard-iterator-type TRIM_HORIZON --query ShardIterator --output text)"
+  printf hello | $aws kinesis put-record --stream-name hello --partition-key river --data fileb:///dev/stdin
+  $binary tail hello --from trim-horizon
 
 TEXT
-exec "${ANABRANCH_BIN:-$cache/target/release/anabranch}" standalone \
-  --listen "$listen" --admin-listen "$admin" --data-dir "$data" --allow-anonymous
+exec "$binary" standalone --listen "$listen" --admin-listen "$admin" --data-dir "$data" --allow-anonymous

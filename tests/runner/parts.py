@@ -115,6 +115,13 @@ PARTS = (
         (*SERVER, "tests/pipes", "tests/examples"),
         BUILT,
     ),
+    Part(
+        "releases",
+        "tools/setup/pytest.sh 3 releases",
+        Lane.WAITING,
+        (*SERVER, "operator", "charts", "tests/bench", "tests/releases", "tools/reference"),
+        BUILT,
+    ),
     Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT),
     Part(
         "dist",

@@ -10,6 +10,8 @@
 //!            "ranges": the first and the last entry of each shard at "position"
 //!            number of a full segment u64: which entries it has
 //! ```
+//!
+//! The index has the version of the data directory. A value of another length stops the start. Other keys are kept.
 
 use std::sync::Arc;
 
@@ -116,9 +118,12 @@ impl Index {
 
     /// Where the log entry under `key` is.
     pub(crate) fn position_of(&self, key: &[u8]) -> Result<Option<LogPosition>, StoreError> {
-        let stored = self.database.get(Family::Log, key)?;
-        let pointer = stored.as_deref().and_then(decode_pointer);
-        Ok(pointer.map(|(pointer, _)| pointer.position))
+        let Some(stored) = self.database.get(Family::Log, key)? else {
+            return Ok(None);
+        };
+        let pointer = decode_pointer(&stored);
+        let (pointer, _) = pointer.ok_or_else(|| unknown("the pointer to a log entry", &stored))?;
+        Ok(Some(pointer.position))
     }
 
     fn unused(&self, segments: &OpenSegments) -> impl Iterator<Item = u64> {
@@ -256,7 +261,7 @@ fn encode_position(position: LogPosition) -> [u8; POSITION_BYTES] {
 }
 
 fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
-    let bytes = bytes.first_chunk::<POSITION_BYTES>()?;
+    let bytes: &[u8; POSITION_BYTES] = bytes.try_into().ok()?;
     Some(LogPosition {
         segment: u64_at(bytes, 0),
         offset: u32_at(bytes, 8),
@@ -277,7 +282,7 @@ fn encode_pointer(value: ValuePointer, start: &[u8]) -> Vec<u8> {
 pub(crate) fn decode_pointer(stored: &[u8]) -> Option<(ValuePointer, &[u8])> {
     let (pointer, header) = stored.split_first_chunk::<POINTER_BYTES>()?;
     let pointer = ValuePointer {
-        position: decode_position(pointer)?,
+        position: decode_position(&pointer[..POSITION_BYTES])?,
         len: u32_at(pointer, 12),
         checksum: u32_at(pointer, 16),
     };
@@ -290,29 +295,45 @@ pub(crate) fn position(database: &Database) -> Result<LogPosition, StoreError> {
 }
 
 fn stored_position(database: &Database, key: &[u8]) -> Result<LogPosition, StoreError> {
-    let stored = database.get_default(key)?.unwrap_or_default();
-    Ok(decode_position(&stored).unwrap_or_default())
+    let Some(stored) = database.get_default(key)? else {
+        return Ok(LogPosition::default());
+    };
+    decode_position(&stored)
+        .ok_or_else(|| unknown(&format!("the value `{}`", key.escape_ascii()), &stored))
+}
+
+/// RocksDB has verified the checksum of `stored`, so another release wrote it.
+fn unknown(name: &str, stored: &[u8]) -> StoreError {
+    StoreError::UnknownFormat {
+        what: format!("{name} in the index").into(),
+        detail: format!("unexpected length of {} bytes", stored.len()).into(),
+    }
 }
 
 /// Which entries the shards have, as of [`position`]. `None` before the first flush.
 pub(crate) fn ranges(database: &Database) -> Result<Option<ShardRanges>, StoreError> {
     let stored = database.get_default(RANGES)?;
-    Ok(stored.map(|stored| ShardRanges::decode(&stored)))
+    let decode = |stored: Vec<u8>| {
+        ShardRanges::decode(&stored).ok_or_else(|| unknown("the value `ranges`", &stored))
+    };
+    stored.map(decode).transpose()
 }
 
 /// Restores which entries each segment before `end` had when it was full.
 fn contents(database: &Database, end: u64) -> Result<Contents, StoreError> {
     let mut contents = Contents::default();
+    let mut failure = None;
     database.scan_default(&mut |key, runs| {
         // This key has the length of a number.
         if key != POSITION
             && let Ok(number) = key.try_into().map(u64::from_be_bytes)
             && number < end
+            && !contents.restore(number, runs)
         {
-            contents.restore(number, runs);
+            failure = Some(unknown(&format!("the summary of segment {number}"), runs));
         }
     })?;
-    Ok(contents)
+    failure.map_or(Ok(contents), Err)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Starts after events whose order the commit thread leaves to the clock or to RocksDB.
+//! Starts after events whose order the commit thread leaves to the clock or to RocksDB, and with the bytes of other releases.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -9,7 +9,8 @@ use anabranch_store::keys::LogKey;
 
 use super::*;
 use crate::RocksOptions;
-use crate::segments::frame::FrameBuilder;
+use crate::segments::frame::{FrameBuilder, HEADER_BYTES};
+use crate::segments::golden_file::unchanged;
 use crate::segments::writer::LogWriter;
 
 const DIRECTORY: u128 = 7;
@@ -23,13 +24,18 @@ struct Started {
 
 impl Started {
     fn new(dir: &Path) -> Self {
-        let database = Database::open(&dir.join("rocks"), &RocksOptions::default());
-        let database = Arc::new(database.expect("a database"));
-        let files = Arc::new(SegmentFiles::open(&dir.join("log"), 16 << 10).expect("a log"));
-        let opened = Index::open(database, &files.segments(), DIRECTORY);
-        let (index, end, epoch) = opened.expect("replayed");
-        let log = LogWriter::start(Arc::clone(&files), DIRECTORY, end, epoch + 1).expect("started");
-        Self { files, index, log }
+        Self::open(dir).expect("started")
+    }
+
+    fn open(dir: &Path) -> Result<Self, StoreError> {
+        let database = Arc::new(Database::open(
+            &dir.join("rocks"),
+            &RocksOptions::default(),
+        )?);
+        let files = Arc::new(SegmentFiles::open(&dir.join("log"), 16 << 10)?);
+        let (index, end, epoch) = Index::open(database, &files.segments(), DIRECTORY)?;
+        let log = LogWriter::start(Arc::clone(&files), DIRECTORY, end, epoch + 1)?;
+        Ok(Self { files, index, log })
     }
 
     /// Writes without a sync.
@@ -95,4 +101,142 @@ fn frames_after_a_torn_one_never_come_back() {
     segment.file.write_all_at(&old, end).expect("written");
     let store = Started::new(dir.path());
     assert_eq!([store.has(0), store.has(1)], [true, false]);
+}
+
+/// The text of the error of a start that finds bytes of another release.
+fn unknown_format(dir: &Path) -> String {
+    match Started::open(dir).err() {
+        Some(error @ StoreError::UnknownFormat { .. }) => error.to_string(),
+        other => panic!("the start ended with {other:?}"),
+    }
+}
+
+/// The frame is the last one and is not synced, so that a damaged one would be cut off.
+#[test]
+fn an_unknown_operation_stops_the_start_and_stays_in_the_log() {
+    for (at, byte, named) in [
+        (0, 4, "unknown operation kind 4"),
+        (0, 0, "unknown operation kind 0"),
+        (1, 9, "unknown column family 9"),
+        (2, 1, "an operation does not fit into the frame"),
+    ] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut store = Started::new(dir.path());
+        store.append(0, 100);
+        let last = store.append(1, 100);
+        let segment = Arc::clone(&store.files.segments()[&0]);
+        drop(store);
+        let mut newer = last.bytes.clone();
+        newer[HEADER_BYTES + at] = byte;
+        let checksum = crc32c::crc32c_append(crc32c::crc32c(&DIRECTORY.to_be_bytes()), &newer[4..]);
+        newer[..4].copy_from_slice(&checksum.to_be_bytes());
+        let offset = last.placement.position.offset;
+        segment
+            .file
+            .write_all_at(&newer, offset.into())
+            .expect("written");
+
+        let error = unknown_format(dir.path());
+        assert!(
+            error.starts_with(&format!("the frame in segment 0 at byte {offset} ")),
+            "{error}"
+        );
+        assert!(error.contains(named), "{error}");
+        assert_eq!(segment.read(offset, newer.len()).expect("readable"), newer);
+
+        segment
+            .file
+            .write_all_at(&last.bytes, offset.into())
+            .expect("written");
+        let store = Started::new(dir.path());
+        assert!(store.has(0) && store.has(1));
+    }
+}
+
+/// A flushed store with a large entry in each of two segments, and a small one.
+fn flushed(dir: &Path) -> Started {
+    let mut store = Started::new(dir);
+    for (index, bytes) in [(0, 10_000), (1, 10_000), (2, 5)] {
+        store.append(index, bytes);
+    }
+    store.log.sync().expect("synced");
+    store.index.flush().expect("flushed");
+    store
+}
+
+fn put_and_flush(store: &Started, key: &[u8], value: &[u8]) {
+    let mut batch = WriteBatch::default();
+    batch.put(key, value);
+    store.index.database.write(batch).expect("written");
+    store.index.database.flush().expect("flushed");
+}
+
+#[test]
+fn the_index_has_its_golden_bytes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let store = flushed(dir.path());
+    let database = &store.index.database;
+    for (name, key) in [
+        ("index-end", &b"end"[..]),
+        ("index-position", b"position"),
+        ("index-ranges", b"ranges"),
+        ("index-summary", &[0; 8]),
+    ] {
+        unchanged(
+            name,
+            &database
+                .get_default(key)
+                .expect("readable")
+                .expect("stored"),
+        );
+    }
+    for (name, index, len, header) in [
+        ("index-pointer-large", 1, 10_000, HEADER_LEN),
+        ("index-pointer-small", 2, 5, 0),
+    ] {
+        let stored = database.get(Family::Log, &key(index)).expect("readable");
+        let golden = unchanged(name, &stored.expect("stored"));
+        let (pointer, copied) = decode_pointer(&golden).expect("a pointer");
+        assert_eq!(
+            (pointer.position.segment, pointer.len, copied.len()),
+            (1, len, header)
+        );
+    }
+    drop(store);
+    let store = Started::new(dir.path());
+    assert!((0..3).all(|index| store.has(index)));
+    assert!(store.index.contents.is_used(0));
+}
+
+#[test]
+fn an_index_value_of_another_length_stops_the_start() {
+    for (key, len, named) in [
+        (END, 11, "`end`"),
+        (POSITION, 0, "`position`"),
+        (POSITION, 13, "`position`"),
+        (RANGES, 33, "`ranges`"),
+        (&[0; 8], 39, "the summary of segment 0"),
+    ] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        put_and_flush(&flushed(dir.path()), key, &vec![0; len]);
+        let error = unknown_format(dir.path());
+        assert!(
+            error.contains(named) && error.contains(&format!("{len} bytes")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn an_unknown_key_of_the_index_is_kept() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    put_and_flush(&flushed(dir.path()), b"archived", b"1");
+    let store = Started::new(dir.path());
+    store.index.flush().expect("flushed");
+    let kept = store
+        .index
+        .database
+        .get_default(b"archived")
+        .expect("readable");
+    assert_eq!(kept.as_deref(), Some(&b"1"[..]));
 }

@@ -77,6 +77,11 @@ pub enum StoreError {
         found: u32,
         supported: u32,
     },
+    /// Stored bytes passed their checksum, but this release cannot decode them. They are not damage: never cut or replace them.
+    #[error(
+        "{what} has a format that this release cannot read: {detail}. Start the release that wrote it"
+    )]
+    UnknownFormat { what: Arc<str>, detail: Arc<str> },
     /// The directory is not a data directory, or its format file is damaged.
     #[error("{} is not a data directory: {detail}", path.display())]
     NotADataDirectory { path: PathBuf, detail: Arc<str> },

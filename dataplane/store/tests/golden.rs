@@ -1,9 +1,5 @@
-//! Stored bytes can always be decoded. Each file in `golden/` holds one kind of stored bytes in hexadecimal. Existing
-//! files are never changed. `UPDATE_GOLDEN=1 cargo test golden` creates missing ones.
+//! Stored entries and keys can always be decoded.
 
-use std::fmt::Write;
-use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 
 use anabranch_domain::shard_state::{AppendToken, TokenOfAppend};
@@ -15,6 +11,8 @@ use anabranch_store::entry::{
 };
 use anabranch_store::keys::{CatalogKey, LogKey, RaftItem, RaftKey};
 use bytes::Bytes;
+
+use crate::golden_file::{golden, unchanged};
 
 const SHARD: ShardUid = ShardUid::from_bits(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
 const STREAM: StreamUid = StreamUid::from_bits(0xfedc_ba98_7654_3210_8899_aabb_ccdd_eeff);
@@ -30,35 +28,6 @@ const ENTRY_POSITION: EntryPosition = EntryPosition {
     phase: ShardPhase::Open,
     epoch: 6,
 };
-
-/// Returns the golden bytes `name`. `current` is the output of this release.
-fn golden(name: &str, current: &[u8]) -> Bytes {
-    let path = Path::new("tests/golden").join(format!("{name}.hex"));
-    if !path.exists() && std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let line = |bytes: &[u8]| {
-            bytes.iter().fold(String::new(), |mut line, byte| {
-                write!(line, "{byte:02x}").expect("a string takes everything");
-                line
-            })
-        };
-        let text: String = current.chunks(32).map(|chunk| line(chunk) + "\n").collect();
-        fs::write(&path, text).expect("written");
-    }
-    let text =
-        fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let byte = |pair: &[u8]| {
-        u8::from_str_radix(str::from_utf8(pair).expect("ASCII"), 16).expect("hexadecimal")
-    };
-    digits.chunks(2).map(byte).collect()
-}
-
-/// Returns the golden bytes `name` and checks that this release writes the same.
-fn unchanged(name: &str, current: &[u8]) -> Bytes {
-    let golden = golden(name, current);
-    assert_eq!(golden, current, "the encoding of {name} changed");
-    golden
-}
 
 fn records() -> [Record; 3] {
     [

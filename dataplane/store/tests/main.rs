@@ -2,3 +2,4 @@
 
 mod entry;
 mod golden;
+mod golden_file;

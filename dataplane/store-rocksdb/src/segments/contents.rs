@@ -77,12 +77,14 @@ impl ShardRanges {
         bytes
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Self {
+    /// `None` if `bytes` are not a list of ranges.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let is_whole = bytes.len().is_multiple_of(RANGE_BYTES);
         let ranges = bytes.chunks_exact(RANGE_BYTES).map(|range| {
             let (shard, first) = place(range);
             (shard, (first, u64_at(range, LogKey::LEN)))
         });
-        Self(ranges.collect())
+        is_whole.then(|| Self(ranges.collect()))
     }
 
     /// All keys that are not in the ranges.
@@ -246,8 +248,12 @@ impl Contents {
         bytes
     }
 
-    /// Adds the runs of a segment, as they were when it was full.
-    pub(crate) fn restore(&mut self, segment: u64, runs: &[u8]) {
+    /// Adds the runs of a segment, as they were when it was full. Returns false if `runs` are not a list of runs.
+    #[must_use]
+    pub(crate) fn restore(&mut self, segment: u64, runs: &[u8]) -> bool {
+        if !runs.len().is_multiple_of(RUN_BYTES) {
+            return false;
+        }
         for run in runs.chunks_exact(RUN_BYTES) {
             let (shard, _) = place(run);
             let run = Run {
@@ -258,6 +264,7 @@ impl Contents {
             };
             self.add_run(shard, run);
         }
+        true
     }
 
     pub(crate) fn ranges(&self) -> ShardRanges {
@@ -354,10 +361,10 @@ mod tests {
         // After a start, the ranges say which entries are left.
         let mut restored = Contents::default();
         for (segment, runs) in (0..).zip(&full) {
-            restored.restore(segment, runs);
+            assert!(restored.restore(segment, runs));
         }
         assert_eq!(used(&restored), [0, 1]);
-        let ranges = ShardRanges::decode(&contents.ranges().encode());
+        let ranges = ShardRanges::decode(&contents.ranges().encode()).expect("ranges");
         assert_eq!(ranges, ShardRanges([(1, (2, 2))].into()));
         restored.keep(&ranges);
         assert_eq!(used(&restored), [1]);

@@ -16,8 +16,13 @@
 //!
 //! Each frame says up to where the log was on stable storage before it. A damaged frame before that point was acknowledged,
 //! and any other is an incomplete write.
+//!
+//! Frames have the version of the data directory. A frame with a valid checksum is never an incomplete write: if one of its
+//! operations is unknown, [`Frame::verify`] fails.
 
-use anabranch_store::{Family, Operation};
+use std::fmt;
+
+use anabranch_store::{Family, Operation, StoreError};
 use bytes::Bytes;
 
 pub(crate) const HEADER_BYTES: usize = 40;
@@ -219,11 +224,17 @@ pub(crate) fn head_bytes(bytes: &[u8], position: LogPosition) -> Option<usize> {
 }
 
 impl Frame {
-    /// Verifies a header with its operations. The values are not verified.
-    pub(crate) fn verify(directory: u128, bytes: Vec<u8>) -> Option<Self> {
-        let header = *bytes.first_chunk::<HEADER_BYTES>()?;
-        let is_whole = u32_at(&header, 0) == checksum(directory, &bytes);
-        is_whole.then(|| Self {
+    /// Verifies a header with its operations. `None` if the checksum is wrong. The values are not verified.
+    ///
+    /// # Errors
+    /// The checksum is right, but this release cannot decode an operation.
+    pub(crate) fn verify(directory: u128, bytes: Vec<u8>) -> Result<Option<Self>, StoreError> {
+        let header = bytes.first_chunk::<HEADER_BYTES>().copied();
+        let Some(header) = header.filter(|header| u32_at(header, 0) == checksum(directory, &bytes))
+        else {
+            return Ok(None);
+        };
+        let frame = Self {
             placement: Placement {
                 position: LogPosition {
                     segment: u64_at(&header, 16),
@@ -239,7 +250,20 @@ impl Frame {
             bytes,
             values: Vec::new(),
             order: Vec::new(),
-        })
+        };
+        let position = frame.placement.position;
+        let mut rest = &frame.bytes[HEADER_BYTES..];
+        while !rest.is_empty() {
+            take_operation(&mut rest, position).map_err(|unknown| StoreError::UnknownFormat {
+                what: format!(
+                    "the frame in segment {} at byte {}",
+                    position.segment, position.offset
+                )
+                .into(),
+                detail: unknown.to_string().into(),
+            })?;
+        }
+        Ok(Some(frame))
     }
 
     /// Where the next frame starts.
@@ -256,37 +280,8 @@ impl Frame {
         let start = self.placement.position;
         let mut rest = &self.bytes[HEADER_BYTES..];
         std::iter::from_fn(move || {
-            let (header, keys) = rest.split_first_chunk::<OPERATION_BYTES>()?;
-            let mut families = Family::ALL.into_iter();
-            let family = families.find(|it| *it as u8 == header[1])?;
-            let key_bytes = usize::from(u16::from_be_bytes([header[2], header[3]]));
-            let len = u32_at(header, 4);
-            let (key, after) = keys.split_at_checked(key_bytes)?;
-            rest = after;
-            match header[0] {
-                PUT => {
-                    let position = LogPosition {
-                        offset: start.offset + u32_at(header, 12),
-                        ..start
-                    };
-                    let value = ValuePointer {
-                        position,
-                        len,
-                        checksum: u32_at(header, 8),
-                    };
-                    Some(StoredOperation::Put { family, key, value })
-                }
-                DELETE => Some(StoredOperation::Delete { family, key }),
-                _ => {
-                    let (end, after) = after.split_at_checked(len as usize)?;
-                    rest = after;
-                    Some(StoredOperation::DeleteRange {
-                        family,
-                        start: key,
-                        end,
-                    })
-                }
-            }
+            let operation = (!rest.is_empty()).then(|| take_operation(&mut rest, start))?;
+            Some(operation.expect("a frame was built here, or `verify` has decoded it"))
         })
     }
 
@@ -294,6 +289,62 @@ impl Frame {
     pub(crate) fn pieces(&self) -> impl Iterator<Item = &[u8]> {
         let values = self.order.iter().map(|number| &self.values[*number][..]);
         std::iter::once(&self.bytes[..]).chain(values)
+    }
+}
+
+/// Why an operation cannot be decoded.
+#[derive(Clone, Copy, Debug)]
+enum UnknownOperation {
+    Kind(u8),
+    Family(u8),
+    Length,
+}
+
+impl fmt::Display for UnknownOperation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Kind(kind) => write!(f, "unknown operation kind {kind}"),
+            Self::Family(family) => write!(f, "unknown column family {family}"),
+            Self::Length => f.write_str("an operation does not fit into the frame"),
+        }
+    }
+}
+
+/// Removes the first operation from `rest`. `frame` is where its frame starts.
+fn take_operation<'a>(
+    rest: &mut &'a [u8],
+    frame: LogPosition,
+) -> Result<StoredOperation<'a>, UnknownOperation> {
+    let mut take = |len: usize| rest.split_off(..len).ok_or(UnknownOperation::Length);
+    let header = take(OPERATION_BYTES)?;
+    let family = Family::ALL.into_iter().find(|it| *it as u8 == header[1]);
+    let family = family.ok_or(UnknownOperation::Family(header[1]))?;
+    let key_bytes = usize::from(u16::from_be_bytes([header[2], header[3]]));
+    let len = u32_at(header, 4);
+    match header[0] {
+        PUT => {
+            let offset = frame.offset.checked_add(u32_at(header, 12));
+            let value = ValuePointer {
+                position: LogPosition {
+                    offset: offset.ok_or(UnknownOperation::Length)?,
+                    ..frame
+                },
+                len,
+                checksum: u32_at(header, 8),
+            };
+            let key = take(key_bytes)?;
+            Ok(StoredOperation::Put { family, key, value })
+        }
+        DELETE => Ok(StoredOperation::Delete {
+            family,
+            key: take(key_bytes)?,
+        }),
+        DELETE_RANGE => Ok(StoredOperation::DeleteRange {
+            family,
+            start: take(key_bytes)?,
+            end: take(len as usize)?,
+        }),
+        kind => Err(UnknownOperation::Kind(kind)),
     }
 }
 
@@ -319,6 +370,7 @@ mod tests {
     use anabranch_store::KeyRange;
 
     use super::*;
+    use crate::segments::golden_file::unchanged;
 
     const DIRECTORY: u128 = 7;
 
@@ -359,9 +411,13 @@ mod tests {
     }
 
     #[test]
-    fn operations_can_be_read_again() {
+    fn the_golden_frame_is_written_and_read() {
         let written = frame();
-        let read = Frame::verify(DIRECTORY, written.bytes.clone()).expect("whole");
+        let golden = unchanged("frame", &written.pieces().collect::<Vec<_>>().concat());
+        let head = head_bytes(&golden, written.placement.position).expect("a header");
+        let read = Frame::verify(DIRECTORY, golden[..head].to_vec())
+            .expect("known")
+            .expect("whole");
         assert_eq!(read.placement, written.placement);
         assert_eq!(read.end(), written.end());
         let values = 800 + length(written.bytes.len());
@@ -397,11 +453,17 @@ mod tests {
     #[test]
     fn no_damaged_or_foreign_frame_is_taken() {
         let bytes = frame().bytes;
-        assert!(Frame::verify(DIRECTORY + 1, bytes.clone()).is_none());
+        assert!(matches!(
+            Frame::verify(DIRECTORY + 1, bytes.clone()),
+            Ok(None)
+        ));
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 0x10;
-            assert!(Frame::verify(DIRECTORY, damaged).is_none(), "byte {at}");
+            assert!(
+                matches!(Frame::verify(DIRECTORY, damaged), Ok(None)),
+                "byte {at}"
+            );
         }
     }
 }

@@ -8,6 +8,11 @@ pub(crate) mod contents;
 pub(crate) mod direct_writer;
 pub(crate) mod files;
 pub(crate) mod frame;
+mod platform;
 pub(crate) mod reader;
 pub(crate) mod sparse;
 pub(crate) mod writer;
+
+#[cfg(test)]
+#[path = "../../../store/tests/golden_file.rs"]
+pub(crate) mod golden_file;

@@ -35,13 +35,13 @@ impl Tail {
     }
 }
 
-/// Reads the frames from the start of `segment` on. Fails with [`StoreError::Corrupt`] if acknowledged bytes are damaged.
+/// Reads the frames from the start of `segment` on. Fails with [`StoreError::Corrupt`] if acknowledged bytes are damaged, and
+/// with [`StoreError::UnknownFormat`] at a frame of a newer release.
 pub(crate) fn read_tail(
     segments: &OpenSegments,
     directory: u128,
     segment: u64,
 ) -> Result<Tail, StoreError> {
-    let fail = |error: io::Error| io_error("read the log", &error);
     let reader = Reader {
         segments,
         directory,
@@ -52,7 +52,7 @@ pub(crate) fn read_tail(
     };
     // Later frames say up to where the log was synced.
     let mut synced = LogPosition::default();
-    while let Some(frame) = reader.next(&tail).map_err(fail)? {
+    while let Some(frame) = reader.next(&tail)? {
         synced = synced.max(frame.placement.synced);
         if synced > tail.end {
             return Err(damage(tail.end));
@@ -62,7 +62,7 @@ pub(crate) fn read_tail(
         tail.frames.push(frame);
     }
     for from in tail.next_positions() {
-        if reader.is_acknowledged(&tail, from).map_err(fail)? {
+        if reader.is_acknowledged(&tail, from)? {
             return Err(damage(tail.end));
         }
     }
@@ -92,7 +92,6 @@ pub(crate) fn visit_frames(
     end: LogPosition,
     visit: &mut dyn FnMut(&Frame) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let fail = |error: io::Error| io_error("read the log", &error);
     let reader = Reader {
         segments,
         directory,
@@ -102,7 +101,7 @@ pub(crate) fn visit_frames(
     for &segment in segments.range(..=end.segment).map(|(number, _)| number) {
         tail.end = LogPosition::start_of(segment);
         while tail.end < end
-            && let Some(frame) = reader.frame(tail.end).map_err(fail)?
+            && let Some(frame) = reader.frame(tail.end)?
             && frame.placement.epoch >= tail.epoch
         {
             let Placement { epoch, synced, .. } = frame.placement;
@@ -120,7 +119,7 @@ pub(crate) fn visit_frames(
         let is_whole = if segment == end.segment {
             tail.end == end
         } else {
-            !reader.is_acknowledged(&tail, tail.end).map_err(fail)?
+            !reader.is_acknowledged(&tail, tail.end)?
         };
         if !is_whole {
             return Err(damage(tail.end));
@@ -167,7 +166,7 @@ pub(crate) struct Reader<'a> {
 
 impl Reader<'_> {
     /// The frame after `tail`.
-    fn next(&self, tail: &Tail) -> io::Result<Option<Frame>> {
+    fn next(&self, tail: &Tail) -> Result<Option<Frame>, StoreError> {
         for position in tail.next_positions() {
             // Frames of earlier epochs are what a crash left behind the end of the log.
             if let Some(frame) = self.frame(position)?
@@ -180,25 +179,28 @@ impl Reader<'_> {
     }
 
     /// The frame at `position`, if there is one. Its values are not verified.
-    pub(crate) fn frame(&self, position: LogPosition) -> io::Result<Option<Frame>> {
+    pub(crate) fn frame(&self, position: LogPosition) -> Result<Option<Frame>, StoreError> {
         let header = self.read(position, HEADER_BYTES)?;
         let Some(len) = header.and_then(|header| head_bytes(&header, position)) else {
             return Ok(None);
         };
-        let head = self.read(position, len)?;
-        Ok(head.and_then(|head| Frame::verify(self.directory, head.into())))
+        match self.read(position, len)? {
+            Some(head) => Frame::verify(self.directory, head.into()),
+            None => Ok(None),
+        }
     }
 
     /// `None` behind the end of the file.
-    fn read(&self, position: LogPosition, len: usize) -> io::Result<Option<Bytes>> {
+    fn read(&self, position: LogPosition, len: usize) -> Result<Option<Bytes>, StoreError> {
         let Some(segment) = self.segments.get(&position.segment) else {
             return Ok(None);
         };
-        let file_bytes = segment.file.metadata()?.len();
+        let fail = |error: io::Error| io_error("read the log", &error);
+        let file_bytes = segment.file.metadata().map_err(fail)?.len();
         if u64::from(position.offset) + len as u64 > file_bytes {
             return Ok(None);
         }
-        segment.read(position.offset, len).map(Some)
+        segment.read(position.offset, len).map(Some).map_err(fail)
     }
 
     fn has_whole_values(&self, frame: &Frame) -> Result<bool, StoreError> {
@@ -214,16 +216,17 @@ impl Reader<'_> {
     }
 
     /// Whether a frame in the segment of `from` says that the log was synced beyond the end of `tail`.
-    fn is_acknowledged(&self, tail: &Tail, from: LogPosition) -> io::Result<bool> {
+    fn is_acknowledged(&self, tail: &Tail, from: LogPosition) -> Result<bool, StoreError> {
         let Some(segment) = self.segments.get(&from.segment) else {
             return Ok(false);
         };
-        let file_bytes = segment.file.metadata()?.len();
+        let fail = |error: io::Error| io_error("read the log", &error);
+        let file_bytes = segment.file.metadata().map_err(fail)?.len();
         let file_bytes = u32::try_from(file_bytes).unwrap_or(u32::MAX);
         let end = file_bytes.min(from.offset.saturating_add(DAMAGE_BYTES_MAX));
         for start in (from.offset..end).step_by(PIECE_BYTES) {
             let len = ((end - start) as usize).min(PIECE_BYTES + HEADER_BYTES);
-            let piece = segment.read(start, len)?;
+            let piece = segment.read(start, len).map_err(fail)?;
             for at in (0..len).step_by(ALIGNMENT as usize) {
                 let offset = start + u32::try_from(at).expect("a piece is short");
                 let position = LogPosition { offset, ..from };

@@ -6,13 +6,12 @@ use std::os::unix::fs::MetadataExt;
 
 use anabranch_store::{Family, StoreError};
 use bytes::Bytes;
-use rustix::fs::{FallocateFlags, fallocate};
-use rustix::io::Errno;
 use tracing::debug;
 
 use super::contents::Remains;
 use super::files::OpenSegments;
 use super::frame::{Frame, LogPosition, StoredOperation};
+use super::platform::punch_hole;
 use super::reader::{Reader, read_value};
 use crate::fault::io_error;
 
@@ -67,11 +66,7 @@ impl SparseSegment<'_> {
                 if first.2 || len == 0 {
                     continue;
                 }
-                let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-                match fallocate(&segment.file, flags, start, len) {
-                    Ok(()) | Err(Errno::OPNOTSUPP) => {}
-                    Err(error) => return Err(fail(error.into())),
-                }
+                punch_hole(&segment.file, start, len).map_err(fail)?;
             }
             Ok(())
         })?;
@@ -126,8 +121,7 @@ impl SparseSegment<'_> {
             directory: self.directory,
         };
         let mut position = LogPosition::start_of(self.remains.segment);
-        let fail = |error: io::Error| io_error("read a segment with deleted entries", &error);
-        while let Some(frame) = reader.frame(position).map_err(fail)? {
+        while let Some(frame) = reader.frame(position)? {
             position = frame.end();
             visit(&frame)?;
         }

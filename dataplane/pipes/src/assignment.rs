@@ -78,6 +78,7 @@ mod tests {
                             from: String::new(),
                             start: String::new(),
                             generation: 0,
+                            unknown: serde_json::Map::new(),
                         },
                     );
                 }

@@ -1,7 +1,7 @@
 //! Leases and positions of pipes, in the replicated state of the server. [`anabranch_wire::pipe_state`] lists the entries.
 //!
 //! **Invariant:** each write of positions requires the lease that the worker took. A worker that lost its lease changes
-//! nothing. An idle pipe writes nothing.
+//! nothing. An idle pipe writes nothing. An entry that cannot be read is an error, because a pipe without positions starts again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,14 @@ use anabranch_wire::pipe_state::{
     FILES, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, PipeLease,
     SKIPPED, StoredPipeHealth, WINDOWS, WORKERS, WritePipeStateInput, WritePipeStateOutput,
 };
+use anabranch_wire::versioned_json::{Unreadable, decode};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+/// The checkpoint of a shard before its first record, if the pipe starts at the oldest record.
+pub(crate) const TRIM_HORIZON: &str = "TRIM_HORIZON";
+/// The same for every other start.
+pub(crate) const AT_TIMESTAMP: &str = "AT_TIMESTAMP";
 
 /// The state of all pipes.
 #[derive(Clone, Debug)]
@@ -53,6 +60,10 @@ pub struct GroupState {
     /// When each worker last showed that it runs, by its own clock.
     pub workers: BTreeMap<String, Value>,
     pub leases: BTreeMap<String, PipeLease>,
+    /// The leases as they are stored. Another release may encode the same lease differently.
+    pub stored_leases: BTreeMap<String, Value>,
+    /// The leases that are missing in `leases`, because this release cannot read them.
+    pub unreadable: BTreeMap<String, Unreadable>,
     /// The pipes that were paused by command.
     pub paused: BTreeSet<String>,
     /// The sequence numbers of records to give up, by pipe.
@@ -66,6 +77,47 @@ pub enum WriteError {
     LeaseLost,
     #[error(transparent)]
     Call(#[from] CallError),
+}
+
+/// Why it is not known how far a pipe is.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error("{0}, or move the pipe with `anabranch pipe move`")]
+    Unreadable(#[from] Unreadable),
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// A stored object that says how far a pipe is.
+pub(crate) trait ProgressEntry: DeserializeOwned {
+    /// The sequence numbers in it.
+    fn sequence_numbers(&self) -> impl Iterator<Item = &str>;
+}
+
+impl ProgressEntry for ShardPosition {
+    fn sequence_numbers(&self) -> impl Iterator<Item = &str> {
+        let words = [TRIM_HORIZON, AT_TIMESTAMP, Self::SHARD_END];
+        std::iter::once(self.checkpoint.as_str()).filter(move |it| !words.contains(it))
+    }
+}
+
+/// Fails unless `text`, which is a part of the stored value `name`, is a sequence number.
+pub(crate) fn check_sequence_number(name: &str, text: &str) -> Result<(), Unreadable> {
+    if text.is_empty() || !text.bytes().all(|it| it.is_ascii_digit()) {
+        return Err(Unreadable::content(
+            name,
+            &format!("{text:?} is not a sequence number"),
+        ));
+    }
+    Ok(())
+}
+
+fn decode_progress<T: ProgressEntry>(key: &str, stored: &Value) -> Result<T, Unreadable> {
+    let entry: T = decode(key, stored)?;
+    entry
+        .sequence_numbers()
+        .try_for_each(|text| check_sequence_number(key, text))?;
+    Ok(entry)
 }
 
 impl PipeState {
@@ -86,10 +138,16 @@ impl PipeState {
                 state.paused.insert(pipe.to_owned());
             } else if let (Some(pipe), Some(record)) = (key.strip_prefix(SKIPPED), value.as_str()) {
                 state.skipped.insert(pipe.to_owned(), record.to_owned());
-            } else if let Some(pipe) = key.strip_prefix(LEASES)
-                && let Ok(lease) = serde_json::from_value(value)
-            {
-                state.leases.insert(pipe.to_owned(), lease);
+            } else if let Some(pipe) = key.strip_prefix(LEASES) {
+                match decode(&key, &value) {
+                    Ok(lease) => {
+                        state.leases.insert(pipe.to_owned(), lease);
+                        state.stored_leases.insert(pipe.to_owned(), value);
+                    }
+                    Err(error) => {
+                        state.unreadable.insert(pipe.to_owned(), error);
+                    }
+                }
             }
         }
         Ok(state)
@@ -111,11 +169,11 @@ impl PipeState {
         self.write(PipeEntries::new(), entries).await.map(drop)
     }
 
-    /// Replaces a lease. Returns false if it has changed since it was read.
+    /// Replaces a lease. Returns false if the stored one is no longer `before`.
     pub async fn replace_lease(
         &self,
         pipe: &str,
-        before: Option<&PipeLease>,
+        before: Option<&Value>,
         after: &PipeLease,
     ) -> Result<bool, CallError> {
         let key = format!("{LEASES}{pipe}");
@@ -128,7 +186,7 @@ impl PipeState {
     pub async fn restart_pipe(
         &self,
         pipe: &str,
-        before: &PipeLease,
+        before: Option<&Value>,
         after: &PipeLease,
     ) -> Result<bool, CallError> {
         let key = format!("{LEASES}{pipe}");
@@ -154,28 +212,38 @@ impl PipeState {
         Ok(entries.into_keys().chain([format!("{FILES}{pipe}")]))
     }
 
-    pub async fn positions(&self, pipe: &str) -> Result<Vec<ShardPosition>, CallError> {
+    pub async fn positions(&self, pipe: &str) -> Result<Vec<ShardPosition>, ReadError> {
         let entries = self.list(&[format!("{PIPE_POSITIONS}{pipe}/")]).await?;
-        let positions = entries.into_values();
-        Ok(positions
-            .filter_map(|value| serde_json::from_value(value).ok())
-            .collect())
+        let positions = entries.iter().map(|(key, stored)| {
+            let position: ShardPosition = decode_progress(key, stored)?;
+            match position.shard() {
+                Some((Some(_), _)) => Ok(position),
+                _ => Err(Unreadable::content(key, &"it names no stream and shard").into()),
+            }
+        });
+        positions.collect()
     }
 
     /// The files that the last owner of the pipe was writing.
-    pub async fn files(&self, pipe: &str) -> Result<Option<Value>, CallError> {
-        let key = format!("{FILES}{pipe}");
-        Ok(self.list(&[&key]).await?.remove(&key))
+    pub(crate) async fn files<T: ProgressEntry>(&self, pipe: &str) -> Result<Option<T>, ReadError> {
+        self.progress_entry(&format!("{FILES}{pipe}")).await
     }
 
     /// The state of the function's window in a shard.
-    pub(crate) async fn window(
+    pub(crate) async fn window<T: ProgressEntry>(
         &self,
         pipe: &str,
         shard_key: &str,
-    ) -> Result<Option<Value>, CallError> {
-        let key = format!("{WINDOWS}{pipe}/{shard_key}");
-        Ok(self.list(&[&key]).await?.remove(&key))
+    ) -> Result<Option<T>, ReadError> {
+        self.progress_entry(&format!("{WINDOWS}{pipe}/{shard_key}"))
+            .await
+    }
+
+    async fn progress_entry<T: ProgressEntry>(&self, key: &str) -> Result<Option<T>, ReadError> {
+        let stored = self.list(&[key]).await?.remove(key);
+        Ok(stored
+            .map(|stored| decode_progress(key, &stored))
+            .transpose()?)
     }
 
     pub(crate) async fn store_window(
@@ -248,5 +316,77 @@ impl PipeState {
             .call(Operation::WRITE_PIPE_STATE, &input)
             .await?;
         Ok(written.is_written)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Serialize;
+
+    use super::*;
+    use crate::files::Plan;
+    use crate::targets::ShardWindow;
+
+    /// These values are on disks: they never change.
+    const LEASE: &str =
+        r#"{"epoch":3,"from":"Latest","generation":1,"owner":"w","start":"2026-01-31T12:00:00Z"}"#;
+    const POSITION: &str = r#"{"application":"p","checkpoint":"4959","is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","owner":"w","renewal":"4959"}"#;
+    const PLAN: &str =
+        r#"{"ends":{"shardId-000000000001":"4959"},"name":"20260131T120000Z-0000abcd"}"#;
+    const WINDOW: &str = r#"{"position":"4959","start":1766000000000,"state":{"sum":3}}"#;
+    const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
+
+    fn parsed(text: &str) -> Value {
+        serde_json::from_str(text).expect("JSON")
+    }
+
+    fn assert_versioned<T: DeserializeOwned + Serialize>(golden: &str) {
+        let mut stored = parsed(golden);
+        let read: T = decode("entry", &stored).expect("version 1");
+        assert_eq!(json!(read).to_string(), golden);
+        stored["added"] = json!([1]);
+        stored["version"] = json!(1);
+        assert!(decode::<T>("entry", &stored).is_ok(), "{stored}");
+        stored["version"] = json!(2);
+        let newer = Unreadable::Version {
+            name: "entry".to_owned(),
+            found: "2".to_owned(),
+        };
+        assert_eq!(decode::<T>("entry", &stored).err(), Some(newer));
+        for other in [json!({}), json!([]), json!("text")] {
+            assert!(decode::<T>("entry", &other).is_err(), "{other}");
+        }
+    }
+
+    #[test]
+    fn entries_have_golden_bytes_and_a_version() {
+        assert_versioned::<PipeLease>(LEASE);
+        assert_versioned::<ShardPosition>(POSITION);
+        assert_versioned::<Plan>(PLAN);
+        assert_versioned::<ShardWindow>(WINDOW);
+        assert_versioned::<StoredPipeHealth>(HEALTH);
+        let builder = PositionBuilder {
+            pipe: "p".to_owned(),
+            worker: "w".to_owned(),
+            stream: "000000000000:orders:1766000000".to_owned(),
+        };
+        assert_eq!(
+            json!(builder.position("shardId-000000000001", "4959")),
+            parsed(POSITION)
+        );
+    }
+
+    #[test]
+    fn a_position_of_an_unknown_form_is_rejected() {
+        fn assert_checked<T: ProgressEntry>(golden: &str) {
+            assert!(decode_progress::<T>("entry", &parsed(golden)).is_ok());
+            let error =
+                decode_progress::<T>("entry", &parsed(&golden.replace("4959", "49:1"))).err();
+            let expected = Unreadable::content("entry", &"\"49:1\" is not a sequence number");
+            assert_eq!(error, Some(expected));
+        }
+        assert_checked::<ShardPosition>(POSITION);
+        assert_checked::<Plan>(PLAN);
+        assert_checked::<ShardWindow>(WINDOW);
     }
 }

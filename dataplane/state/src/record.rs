@@ -23,10 +23,14 @@ pub(crate) enum Stored {
     NeededSince(Timestamp),
 }
 
-/// The bytes are no record of this module, or one of a newer release.
+/// The bytes are no record of this release. No later record may be applied, because it may depend on this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a record of the state log is corrupt, or from a newer release")]
-pub(crate) struct InvalidRecord;
+pub(crate) enum InvalidRecord {
+    #[error("has the unknown kind {0}")]
+    UnknownKind(u8),
+    #[error("has an unexpected length")]
+    Length,
+}
 
 impl Stored {
     pub(crate) fn encode(&self) -> Record {
@@ -59,12 +63,12 @@ impl Stored {
     }
 
     pub(crate) fn decode(data: &[u8]) -> Result<Self, InvalidRecord> {
-        let (&kind, rest) = data.split_first().ok_or(InvalidRecord)?;
+        let (&kind, rest) = data.split_first().ok_or(InvalidRecord::Length)?;
         match kind {
             SET => {
-                let (length, rest) = rest.split_first_chunk().ok_or(InvalidRecord)?;
+                let (length, rest) = rest.split_first_chunk().ok_or(InvalidRecord::Length)?;
                 let length = usize::try_from(u32::from_le_bytes(*length)).expect("64 bits");
-                let (key, value) = rest.split_at_checked(length).ok_or(InvalidRecord)?;
+                let (key, value) = rest.split_at_checked(length).ok_or(InvalidRecord::Length)?;
                 Ok(Self::Change(Change {
                     key: Bytes::copy_from_slice(key),
                     value: Some(Bytes::copy_from_slice(value)),
@@ -75,12 +79,12 @@ impl Stored {
                 value: None,
             })),
             NEEDED_SINCE => {
-                let millis = <[u8; 8]>::try_from(rest).map_err(|_| InvalidRecord)?;
+                let millis = <[u8; 8]>::try_from(rest).map_err(|_| InvalidRecord::Length)?;
                 Ok(Self::NeededSince(Timestamp::from_millis(
                     u64::from_le_bytes(millis),
                 )))
             }
-            _ => Err(InvalidRecord),
+            kind => Err(InvalidRecord::UnknownKind(kind)),
         }
     }
 }
@@ -113,14 +117,9 @@ mod tests {
 
     #[test]
     fn corrupt_records_are_refused() {
-        for data in [
-            &b""[..],
-            b"\x01",
-            b"\x01\x05\0\0\0key",
-            b"\x03\x01",
-            b"\x09",
-        ] {
-            assert_eq!(Stored::decode(data), Err(InvalidRecord), "{data:?}");
+        for data in [&b""[..], b"\x01", b"\x01\x05\0\0\0key", b"\x03\x01"] {
+            assert_eq!(Stored::decode(data), Err(InvalidRecord::Length), "{data:?}");
         }
+        assert_eq!(Stored::decode(b"\x09"), Err(InvalidRecord::UnknownKind(9)));
     }
 }

@@ -142,8 +142,13 @@ impl ReplicatedState {
             for record in batch.records() {
                 let record = record.map_err(ReadError::from)?;
                 let bytes = record.data.len() as u64;
-                let stored = Stored::decode(record.data);
-                match stored.map_err(|error| StateError::Failed(error.to_string()))? {
+                let stored = Stored::decode(record.data).map_err(|error| {
+                    StateError::Failed(format!(
+                        "record {} of the state log {error}: start the release that wrote it",
+                        record.ordinal
+                    ))
+                });
+                match stored? {
                     Stored::Change(Change { key, value }) => {
                         set(&mut index, record.ordinal, &key, value.is_some(), bytes);
                         match value {

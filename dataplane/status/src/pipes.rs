@@ -8,6 +8,7 @@ use anabranch_domain::Timestamp;
 use anabranch_wire::pipe_state::{
     HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
 };
+use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use crate::overview::shape;
 use crate::shapes::{Level, Pipe};
@@ -25,17 +26,27 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
     let workers: HashSet<&str> = workers.collect();
     let stored = entries.iter().filter_map(|(key, value)| {
         let name = key.strip_prefix(HEALTH)?;
-        let health: StoredPipeHealth = serde_json::from_value(value.clone()).ok()?;
-        Some((name, health))
+        Some((
+            name,
+            decode(key, value).unwrap_or_else(|error| unreadable(&error)),
+        ))
     });
     let pipes = stored.map(|(name, health)| {
-        let lease = entries.get(&format!("{LEASES}{name}"));
-        let lease = lease.and_then(|it| serde_json::from_value::<PipeLease>(it.clone()).ok());
-        let owner = lease.and_then(|lease| lease.owner);
-        let has_worker = owner.is_some_and(|owner| workers.contains(owner.as_str()));
+        let key = format!("{LEASES}{name}");
+        let lease = entries
+            .get(&key)
+            .map(|lease| decode::<PipeLease>(&key, lease))
+            .transpose();
+        let owner = lease
+            .as_ref()
+            .ok()
+            .and_then(|lease| lease.as_ref()?.owner.as_deref());
+        let has_worker = owner.is_some_and(|owner| workers.contains(owner));
         let is_paused = entries.contains_key(&format!("{PAUSED}{name}"));
         let lag = lags.iter().find(|it| it.consumer == name);
-        let (level, state) = if has_worker {
+        let (level, state) = if let Err(error) = &lease {
+            (Level::Error, error.to_string())
+        } else if has_worker {
             let level = if health.is_ready {
                 Level::Ok
             } else {
@@ -60,6 +71,19 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
         }
     });
     pipes.collect()
+}
+
+/// Stands in for a health entry of another release, so that its pipe stays in the list.
+fn unreadable(error: &Unreadable) -> StoredPipeHealth {
+    StoredPipeHealth {
+        stream: String::new(),
+        target: String::new(),
+        is_ready: false,
+        state: error.to_string(),
+        rate: None,
+        last_error: None,
+        blocked: None,
+    }
 }
 
 #[cfg(test)]

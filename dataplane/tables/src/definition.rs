@@ -16,7 +16,7 @@ const TABLE_MEMBERS: [&str; 4] = [
 /// The same for the description of an index.
 const INDEX_MEMBERS: [&str; 3] = ["IndexName", "KeySchema", "Projection"];
 
-/// Everything about a table except its items. Stored as JSON.
+/// Everything about a table except its items. Stored as JSON. Its version is also that of the items.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Definition {
@@ -33,6 +33,9 @@ pub(crate) struct Definition {
     pub point_in_time_recovery: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<Value>,
+    /// The members that other releases have added. Each change of the table keeps them.
+    #[serde(flatten)]
+    pub unknown: Map<String, Value>,
 }
 
 impl Definition {
@@ -58,6 +61,7 @@ impl Definition {
             time_to_live: time_to_live.time_to_live_description.attribute_name,
             point_in_time_recovery: before.is_some_and(|it| it.point_in_time_recovery),
             tags: tags.iter().map(to_value).collect::<Result<_, _>>()?,
+            unknown: before.map(|it| it.unknown.clone()).unwrap_or_default(),
         })
     }
 

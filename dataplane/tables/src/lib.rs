@@ -8,9 +8,14 @@
 
 mod definition;
 mod error;
+#[cfg(test)]
+mod formats_test;
+mod key_text;
 mod pipe_state;
 mod positions;
 mod stored_keys;
+mod stored_table;
 mod tables;
+mod warm_throughput;
 
 pub use tables::RestoreTables;

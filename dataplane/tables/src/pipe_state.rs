@@ -7,6 +7,7 @@ use anabranch_wire::pipe_state::{
     FILES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeLease, SKIPPED,
     UpdatePipeInput, UpdatePipeOutput, WINDOWS, WritePipeStateInput, WritePipeStateOutput,
 };
+use anabranch_wire::versioned_json::decode;
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::Value;
@@ -25,7 +26,7 @@ pub(crate) fn list(body: &[u8], values: &Values) -> Result<Executed, StateError>
     let entries = entries.flat_map(|prefix| stored(prefix, values));
     let entries = entries.filter_map(|(key, value)| {
         let name = std::str::from_utf8(&key[1..]).ok()?;
-        Some((name.to_owned(), serde_json::from_slice(value).ok()?))
+        Some((name.to_owned(), entry(value)))
     });
     let entries = entries.collect();
     executed(&ListPipeStateOutput { entries }, Vec::new())
@@ -38,12 +39,10 @@ pub(crate) fn write(body: &[u8], values: &Values) -> Result<Executed, StateError
     };
     let stored = |name: &str| {
         let value = values.get(&stored_keys::pipe_entry(name));
-        value.map_or(Some(Value::Null), |value| {
-            serde_json::from_slice(value).ok()
-        })
+        value.map_or(Value::Null, |value| entry(value))
     };
     let mut conditions = input.conditions.iter();
-    if conditions.any(|(name, expected)| stored(name).as_ref() != Some(expected)) {
+    if conditions.any(|(name, expected)| stored(name) != *expected) {
         return executed(&WritePipeStateOutput { is_written: false }, Vec::new());
     }
     let mut changes = Vec::new();
@@ -73,10 +72,8 @@ pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateErro
         Err(error) => return Ok(refused(&error.to_string())),
     };
     let pipe = &input.pipe_name;
-    let lease_key = stored_keys::pipe_entry(&format!("{LEASES}{pipe}"));
-    let lease = values.get(&lease_key);
-    let lease = lease.and_then(|lease| serde_json::from_slice::<PipeLease>(lease).ok());
-    let Some(lease) = lease else {
+    let lease_name = format!("{LEASES}{pipe}");
+    let Some(lease) = values.get(&stored_keys::pipe_entry(&lease_name)) else {
         let known = stored(LEASES, values);
         let known = known.map(|(key, _)| String::from_utf8_lossy(&key[1 + LEASES.len()..]));
         let known: Vec<_> = known.collect();
@@ -86,6 +83,10 @@ pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateErro
             format!("use one of {}", known.join(", "))
         };
         return Ok(refused(&format!("no pipe {pipe}: {known}")));
+    };
+    let lease: PipeLease = match decode(&lease_name, &entry(lease)) {
+        Ok(lease) => lease,
+        Err(error) => return Ok(refused(&error.to_string())),
     };
     let mut changes = Vec::new();
     let mut set = |prefix: &str, value: Value| {
@@ -118,6 +119,11 @@ pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateErro
         }));
     }
     executed(&UpdatePipeOutput {}, changes)
+}
+
+/// The value of an entry. Bytes that are not JSON become a string, so that no worker takes the entry for absent.
+fn entry(stored: &[u8]) -> Value {
+    serde_json::from_slice(stored).unwrap_or_else(|_| String::from_utf8_lossy(stored).into())
 }
 
 /// The entries whose names begin with `prefix`.
@@ -226,5 +232,52 @@ mod tests {
     fn an_invalid_request_is_refused() {
         let refused = write(b"{}", &Values::new()).expect("executed");
         assert!(!refused.response.is_ok);
+    }
+
+    #[test]
+    fn a_command_keeps_new_members_of_a_lease_and_names_a_newer_version() {
+        let mut values = Values::new();
+        let lease =
+            json!({ "owner": null, "epoch": 1, "from": "Latest", "start": "x", "zone": "z" });
+        write_to(
+            &mut values,
+            &json!({ "Entries": { "lease/a": lease, "lease/b": { "version": 2 }, "position/b/1": 1 } }),
+        );
+        let moved = |pipe: &str| json!({ "PipeName": pipe, "Start": "TrimHorizon" });
+        assert_eq!(change(&mut values, update, &moved("a")), json!({}));
+        let lease = entry(&values[&stored_keys::pipe_entry("lease/a")]);
+        assert_eq!((&lease["epoch"], &lease["zone"]), (&json!(2), &json!("z")));
+        let before = values.clone();
+        let refused = change(&mut values, update, &moved("b"));
+        let message = refused["message"].as_str().expect("a message");
+        assert!(message.starts_with("lease/b has version 2"), "{message}");
+        assert_eq!(values, before);
+    }
+
+    #[test]
+    fn an_entry_that_is_not_json_is_not_absent() {
+        let mut values =
+            Values::from([(stored_keys::pipe_entry("lease/a"), Bytes::from("\u{2}x"))]);
+        let listed = change(&mut values, list, &json!({ "Prefixes": ["lease/"] }));
+        assert_eq!(listed, json!({ "Entries": { "lease/a": "\u{2}x" } }));
+        let create = json!({ "Conditions": { "lease/a": null }, "Entries": { "lease/a": 1 } });
+        assert_eq!(
+            write_to(&mut values, &create),
+            json!({ "IsWritten": false })
+        );
+    }
+
+    #[test]
+    fn an_unknown_member_of_a_request_is_rejected_by_name() {
+        let mut values = Values::new();
+        let refused = write_to(
+            &mut values,
+            &json!({ "Entries": { "lease/a": 1 }, "IfRevision": 3 }),
+        );
+        let message = refused["message"].as_str().expect("a message");
+        assert!(
+            message.contains("IfRevision") && values.is_empty(),
+            "{message}"
+        );
     }
 }

@@ -6,6 +6,7 @@ use anabranch_consumers::{Lease, PIPE_POSITIONS};
 use anabranch_domain::Timestamp;
 use anabranch_shard_api::{StateError, StateResponse};
 use anabranch_state::{Change, Executed, Values};
+use anabranch_wire::versioned_json::decode;
 use bytes::Bytes;
 use memchr::memmem;
 
@@ -23,10 +24,8 @@ pub(crate) fn leases(values: &Values) -> Result<Executed, StateError> {
             StoredKey::Item { table } if memmem::find(value, b"heckpoint").is_some() => {
                 Lease::of_item(table, &serde_json::from_slice(value).ok()?)
             }
-            StoredKey::Position => serde_json::from_slice(value).ok(),
-            StoredKey::PipeEntry { name } if name.starts_with(PIPE_POSITIONS) => {
-                serde_json::from_slice(value).ok()
-            }
+            StoredKey::Position => position(value),
+            StoredKey::PipeEntry { name } if name.starts_with(PIPE_POSITIONS) => position(value),
             StoredKey::Definition { .. } | StoredKey::Item { .. } | StoredKey::PipeEntry { .. } => {
                 None
             }
@@ -44,9 +43,8 @@ pub(crate) fn store(body: &[u8], values: &Values, now: Timestamp) -> Result<Exec
     let stored = values.range(prefix.clone()..);
     let stored = stored.take_while(|(key, _)| key.starts_with(&prefix));
     let outdated = stored.filter(|(_, value)| {
-        let secs = serde_json::from_slice::<Lease>(value).ok();
-        let secs = secs.and_then(|position| position.renewal.parse().ok());
-        secs.is_none_or(|secs| Timestamp::from_secs(secs) < now.minus(POSITION_AGE_MAX))
+        let secs = position(value).and_then(|position| position.renewal.parse().ok());
+        secs.is_some_and(|secs| Timestamp::from_secs(secs) < now.minus(POSITION_AGE_MAX))
     });
     let removed = outdated.map(|(key, _)| Change {
         key: key.clone(),
@@ -60,6 +58,11 @@ pub(crate) fn store(body: &[u8], values: &Values, now: Timestamp) -> Result<Exec
         });
     }
     Ok(executed(Bytes::new(), changes))
+}
+
+/// `None` if the position is of another release. It is kept, and its consumer has no lag in this shard.
+fn position(stored: &[u8]) -> Option<Lease> {
+    decode("a position", &serde_json::from_slice(stored).ok()?).ok()
 }
 
 fn executed(body: Bytes, changes: Vec<Change>) -> Executed {

@@ -6,6 +6,8 @@
 //! f  consumer name  0  lease key                               position of an enhanced fan-out consumer
 //! p  name                                                      entry of the pipes' state
 //! ```
+//!
+//! [`crate::key_text`] gives the form of partition and sort keys. A key of another kind is kept, and has no effect.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -8,6 +8,7 @@ use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use anabranch_state::{Change, Executed, Restore, StateMachine, Values};
 use anabranch_wire::dynamodb::{TableOperation, table_name};
 use anabranch_wire::pipe_state::{LIST_PIPE_STATE, UPDATE_PIPE, WRITE_PIPE_STATE};
+use anabranch_wire::versioned_json::Unreadable;
 use bytes::Bytes;
 use dynoxide::{Database, ImportOptions, Item};
 use serde::Serialize;
@@ -16,7 +17,9 @@ use tracing::warn;
 
 use crate::definition::{Definition, request, to_value};
 use crate::error::{Refusal, parse};
+use crate::key_text::key_text;
 use crate::stored_keys::{self, StoredKey};
+use crate::stored_table::StoredTable;
 use crate::{pipe_state, positions};
 
 /// The region and account in the ARNs of the library.
@@ -40,6 +43,8 @@ struct Tables {
     definitions: BTreeMap<String, Definition>,
     /// Sizes of the tables in bytes: keys and items as stored.
     sizes: HashMap<String, u64>,
+    /// Tables that could not be restored. Their stored values stay until `DeleteTable`.
+    unreadable: BTreeMap<String, Unreadable>,
 }
 
 /// The changes of a request, in the database in memory and not yet stored.
@@ -107,44 +112,65 @@ impl StateMachine for Tables {
 
 impl Tables {
     fn restore(settings: RestoreTables, values: &Values) -> Result<Self, Refusal> {
-        let corrupt = |error: &dyn std::fmt::Display| {
-            Refusal::Internal(format!("the stored tables cannot be read: {error}"))
-        };
         let mut tables = Self {
             settings,
             database: Database::memory()?,
             definitions: BTreeMap::new(),
             sizes: HashMap::new(),
+            unreadable: BTreeMap::new(),
         };
-        let mut items = BTreeMap::<&str, Vec<Item>>::new();
-        for (key, value) in values {
-            match stored_keys::parse(key) {
-                Some(StoredKey::Definition { table }) => {
-                    let definition: Definition =
-                        serde_json::from_slice(value).map_err(|error| corrupt(&error))?;
-                    definition.restore(&tables.database, table)?;
+        for (table, stored) in StoredTable::all(values) {
+            match stored.restore(&tables.database, table) {
+                Ok(definition) => {
                     tables.definitions.insert(table.to_owned(), definition);
+                    tables.sizes.insert(table.to_owned(), stored.bytes);
                 }
-                Some(StoredKey::Item { table }) => {
-                    let item = serde_json::from_slice(value).map_err(|error| corrupt(&error))?;
-                    items.entry(table).or_default().push(item);
-                    let size = tables.sizes.entry(table.to_owned()).or_default();
-                    *size += (key.len() + value.len()) as u64;
+                Err(error) => {
+                    warn!(table, %error, "table not restored");
+                    tables.unreadable.insert(table.to_owned(), error);
                 }
-                Some(StoredKey::Position | StoredKey::PipeEntry { .. }) => {}
-                None => return Err(corrupt(&"they are from a newer release")),
             }
-        }
-        for (table, items) in items {
-            tables
-                .database
-                .import_items(table, items, ImportOptions::default())?;
         }
         Ok(tables)
     }
 
+    /// Answers a request that names an unreadable table. `None` for all other requests.
+    fn run_on_unreadable(
+        &mut self,
+        operation: TableOperation,
+        body: &[u8],
+        values: &Values,
+    ) -> Option<Changed> {
+        if self.unreadable.is_empty() {
+            return None;
+        }
+        let named = operation.tables(&serde_json::from_slice(body).ok()?);
+        let table = named
+            .into_iter()
+            .find(|table| self.unreadable.contains_key(table))?;
+        if operation == TableOperation::DeleteTable {
+            return Some(self.delete_unreadable(&table, body, values));
+        }
+        let message = format!("{}, or delete the table", self.unreadable[&table]);
+        Some(Err(Refusal::new("ValidationException", &message)))
+    }
+
+    fn delete_unreadable(&mut self, table: &str, body: &[u8], values: &Values) -> Changed {
+        // The database has the table if its definition was readable, and then enforces its deletion protection.
+        if self.database.describe_table(parse(body)?).is_ok() {
+            self.database.delete_table(parse(body)?)?;
+        }
+        self.unreadable.remove(table);
+        let output =
+            json!({ "TableDescription": { "TableName": table, "TableStatus": "DELETING" } });
+        Ok((output.to_string().into(), deleted(table, values)))
+    }
+
     fn run(&mut self, operation: TableOperation, body: &[u8], values: &Values) -> Changed {
         use TableOperation as Op;
+        if let Some(changed) = self.run_on_unreadable(operation, body, values) {
+            return changed;
+        }
         let database = &self.database;
         match operation {
             Op::GetItem => read(&database.get_item(parse(body)?)?),
@@ -211,10 +237,9 @@ impl Tables {
             .into();
         let parsed: Item = request(&key)?;
         // The hash key is first in every key schema.
-        let mut texts = key_schema.iter().map(|element| {
-            let attribute = parsed.get(element["AttributeName"].as_str()?)?;
-            attribute.to_key_string()
-        });
+        let mut texts = key_schema
+            .iter()
+            .map(|element| key_text(parsed.get(element["AttributeName"].as_str()?)?));
         let mut text = || texts.next().flatten().unwrap_or_default();
         let (partition_key, sort_key) = (text(), text());
         let get = json!({ "TableName": table, "Key": key });
@@ -369,6 +394,7 @@ impl Tables {
                 described["CreationDateTime"] = definition.created.clone();
             }
             self.replace_arns(described);
+            crate::warm_throughput::describe(described);
         }
         output
     }

@@ -32,6 +32,7 @@ mod structure;
 mod text;
 mod timestamp;
 mod typed_decode;
+pub mod versioned_json;
 
 pub use action::{Action, TARGET_PREFIX};
 pub use aggregation::Aggregate;

@@ -14,11 +14,14 @@
 //! file/PIPE             the files that are being written
 //! window/PIPE/SHARD     the state of a function's window
 //! ```
+//!
+//! Objects among the values are decoded with [`crate::versioned_json`]. A request with an unknown member is rejected, because
+//! the member may be a condition.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 pub const LIST_PIPE_STATE: &str = "ListPipeState";
 pub const WRITE_PIPE_STATE: &str = "WritePipeState";
@@ -81,6 +84,9 @@ pub struct PipeLease {
     /// Increases each time the pipe moves.
     #[serde(default)]
     pub generation: u64,
+    /// The members that other releases have added. Each change of the lease keeps them.
+    #[serde(flatten)]
+    pub unknown: Map<String, Value>,
 }
 
 /// What a pipe does, as its worker last stored it.
@@ -103,7 +109,7 @@ pub struct StoredPipeHealth {
 
 /// A record and its shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+#[serde(rename_all = "PascalCase")]
 pub struct RecordId {
     pub shard_id: String,
     pub sequence_number: String,

@@ -31,7 +31,7 @@ use crate::files::{
 };
 use crate::filter::Filter;
 use crate::report::PipeReport;
-use crate::state::{PipeState, PositionBuilder, WriteError};
+use crate::state::{AT_TIMESTAMP, PipeState, PositionBuilder, ReadError, TRIM_HORIZON, WriteError};
 use crate::targets::{BatchTarget, FunctionTarget, WindowTarget};
 
 /// How often changed positions are stored. After a crash, at most this much is sent again.
@@ -65,6 +65,15 @@ impl From<CallError> for Stop {
     fn from(error: CallError) -> Self {
         let hint = error.hint().map(|hint| format!(" ({hint})"));
         Self::Problem(format!("{error}{}", hint.unwrap_or_default()))
+    }
+}
+
+impl From<ReadError> for Stop {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Unreadable(_) => Self::Problem(error.to_string()),
+            ReadError::Call(error) => error.into(),
+        }
     }
 }
 
@@ -142,8 +151,10 @@ impl PipeTask {
         self.store(&mut shards).await?;
         let mut ticks = interval(STORE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        self.report.stopped(None);
+        let mut is_running = false;
         loop {
+            // No shard starts, and the pipe is not reported as running, until the positions of all were read.
+            let mut starting = Vec::new();
             for shard in std::mem::take(&mut ready) {
                 let context = Arc::new(self.context(&shards, &shard, stop));
                 let task = ShardTask {
@@ -154,6 +165,12 @@ impl PipeTask {
                     shard: context,
                     positions: positions.clone(),
                 };
+                starting.push((shard, task));
+            }
+            if !std::mem::replace(&mut is_running, true) {
+                self.report.stopped(None);
+            }
+            for (shard, task) in starting {
                 tasks.spawn(async move { (shard, task.run().await) });
             }
             tokio::select! {
@@ -417,8 +434,8 @@ impl Shards {
     /// Notes that these shards have not been processed yet, unless they have.
     fn set_starts(&mut self, ready: &[String]) {
         let start = match self.start {
-            Position::TrimHorizon => "TRIM_HORIZON",
-            _ => "AT_TIMESTAMP",
+            Position::TrimHorizon => TRIM_HORIZON,
+            _ => AT_TIMESTAMP,
         };
         for shard in ready {
             if !self.positions.contains_key(shard) {

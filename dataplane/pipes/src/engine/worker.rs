@@ -7,8 +7,9 @@ use std::time::{Duration, SystemTime};
 use anabranch_client::{CallError, rfc3339, timestamp};
 use anabranch_crds::DesiredPipe;
 use anabranch_wire::pipe_state::{PipeLease, StoredPipeHealth};
+use anabranch_wire::versioned_json::Unreadable;
 use futures_util::future::BoxFuture;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -46,6 +47,8 @@ pub struct Worker {
     settings: WorkerSettings,
     state: PipeState,
     running: BTreeMap<String, Running>,
+    /// Pipes that this worker would run if it could read their leases.
+    blocked: BTreeMap<String, Arc<ConfiguredPipe>>,
     reports: Reports,
     /// What the server knows about the pipes of this worker.
     stored_health: BTreeMap<String, StoredPipeHealth>,
@@ -70,6 +73,7 @@ impl Worker {
             state: PipeState::new(Arc::clone(&settings.environment.kinesis)),
             settings,
             running: BTreeMap::new(),
+            blocked: BTreeMap::new(),
             reports: Reports::default(),
             stored_health: BTreeMap::new(),
             seen: BTreeMap::new(),
@@ -112,7 +116,7 @@ impl Worker {
     /// Returns whether there is more to do at once.
     async fn look(&mut self) -> Result<bool, CallError> {
         let pipes = self.settings.pipes.borrow_and_update().clone();
-        if pipes.is_empty() && self.running.is_empty() {
+        if pipes.is_empty() && self.running.is_empty() && self.blocked.is_empty() {
             return Ok(false);
         }
         let health = self.changed_health();
@@ -147,27 +151,54 @@ impl Worker {
             owner == Some(&self.settings.id) && !self.running.contains_key(*name)
         });
         let idle: Vec<String> = idle.map(|(name, _)| name.clone()).collect();
-        let take: Vec<String> = changes.take.into_iter().chain(idle).collect();
+        let mut take: Vec<String> = changes.take.into_iter().chain(idle).collect();
+        let blocked = take
+            .iter()
+            .filter_map(|name| Some((&pipes[name], state.unreadable.get(name)?)));
+        self.block(blocked);
+        take.retain(|name| !self.blocked.contains_key(name));
         has_more |= take.len() > CHANGES_MAX;
         for name in take.into_iter().take(CHANGES_MAX) {
-            self.take(&pipes[&name], leases.get(&name), paused.contains(&name))
+            let before = (leases.get(&name), state.stored_leases.get(&name));
+            self.take(&pipes[&name], before, paused.contains(&name))
                 .await?;
         }
         Ok(has_more)
     }
 
+    /// Replaces the blocked pipes, and reports why they do not run. Their leases stay as they are.
+    fn block<'a>(
+        &mut self,
+        pipes: impl Iterator<Item = (&'a Arc<ConfiguredPipe>, &'a Unreadable)>,
+    ) {
+        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut before = std::mem::take(&mut self.blocked);
+        for (configured, error) in pipes {
+            let name = &configured.pipe.name;
+            if before.remove(name).is_none() {
+                warn!(pipe = name, %error, "pipe blocked");
+            }
+            reports
+                .entry(name.clone())
+                .or_default()
+                .stopped(Some(error.to_string()));
+            self.blocked.insert(name.clone(), Arc::clone(configured));
+        }
+        reports.retain(|name, _| !before.contains_key(name));
+    }
+
     /// What the pipes do, where it has changed. An idle pipe writes nothing.
     fn changed_health(&mut self) -> BTreeMap<String, StoredPipeHealth> {
-        let running = &self.running;
+        let (running, blocked) = (&self.running, &self.blocked);
         self.stored_health
-            .retain(|pipe, _| running.contains_key(pipe));
+            .retain(|pipe, _| running.contains_key(pipe) || blocked.contains_key(pipe));
         let reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
-        let current = running.iter().filter_map(|(name, running)| {
+        let pipes = running.iter().map(|(name, running)| (name, &running.pipe));
+        let current = pipes.chain(blocked).filter_map(|(name, configured)| {
             let health = reports.get(name)?.health();
-            let pipe = &running.pipe.pipe;
             let health = StoredPipeHealth {
-                stream: pipe.stream.clone(),
-                target: running.pipe.target_name().to_owned(),
+                stream: configured.pipe.stream.clone(),
+                target: configured.target_name().to_owned(),
                 is_ready: health.is_ready(),
                 state: health.state,
                 rate: health.rate,
@@ -235,21 +266,16 @@ impl Worker {
     async fn take(
         &mut self,
         configured: &Arc<ConfiguredPipe>,
-        before: Option<&PipeLease>,
+        (before, stored): (Option<&PipeLease>, Option<&Value>),
         is_paused: bool,
     ) -> Result<(), CallError> {
         let pipe = &configured.pipe;
         let lease = self.next_lease(pipe, before);
         let has_moved = before.is_some_and(|before| before.generation != lease.generation);
-        let is_mine = match before {
-            Some(before) if has_moved => {
-                self.state.restart_pipe(&pipe.name, before, &lease).await?
-            }
-            before => {
-                (self.state)
-                    .replace_lease(&pipe.name, before, &lease)
-                    .await?
-            }
+        let is_mine = if has_moved {
+            self.state.restart_pipe(&pipe.name, stored, &lease).await?
+        } else {
+            self.state.replace_lease(&pipe.name, stored, &lease).await?
         };
         if !is_mine {
             return Ok(());
@@ -302,6 +328,9 @@ impl Worker {
                 generation: before.map_or(0, |before| before.generation + 1),
                 from: pipe.from.clone(),
                 start,
+                unknown: before
+                    .map(|before| before.unknown.clone())
+                    .unwrap_or_default(),
             },
         }
     }
@@ -324,7 +353,8 @@ impl Worker {
             owner: None,
             ..lease.clone()
         };
-        let released = self.state.replace_lease(name, Some(&lease), &free);
+        let stored = json!(lease);
+        let released = self.state.replace_lease(name, Some(&stored), &free);
         if let Err(error) = released.await {
             warn!(pipe = name, %error, "pipe not released: another worker takes it later");
         }

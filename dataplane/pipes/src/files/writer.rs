@@ -19,7 +19,7 @@ use super::target::{FileTarget, Folders};
 use crate::batch::unpack;
 use crate::engine::lane::Done;
 use crate::engine::shard_context::{Interrupted, ShardContext};
-use crate::state::{PipeState, PositionBuilder, WriteError};
+use crate::state::{PipeState, PositionBuilder, ProgressEntry, WriteError};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -48,6 +48,12 @@ pub(crate) struct Plan {
     pub(crate) name: String,
     /// The last record of each shard.
     pub(crate) ends: BTreeMap<String, String>,
+}
+
+impl ProgressEntry for Plan {
+    fn sequence_numbers(&self) -> impl Iterator<Item = &str> {
+        self.ends.values().map(String::as_str)
+    }
 }
 
 /// What the writer of a pipe needs.
@@ -87,10 +93,9 @@ impl FileWriter {
     pub(crate) fn new(
         target: Arc<FileTarget>,
         context: WriterContext,
-        plan: Option<Value>,
+        plan: Option<Plan>,
         ready: &[String],
     ) -> Self {
-        let plan: Option<Plan> = plan.and_then(|plan| serde_json::from_value(plan).ok());
         let mut plan = plan.unwrap_or_default();
         // The records of other shards have expired.
         plan.ends.retain(|shard, _| ready.contains(shard));

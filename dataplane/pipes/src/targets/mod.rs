@@ -25,6 +25,8 @@ use crate::retry::Refused;
 pub(crate) use function::FunctionTarget;
 pub(crate) use stream::StreamTarget;
 pub(crate) use transform::TransformTarget;
+#[cfg(test)]
+pub(crate) use window::ShardWindow;
 pub(crate) use window::{Window, WindowTarget};
 
 /// Why a target did not take all records.

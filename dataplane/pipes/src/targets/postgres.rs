@@ -11,16 +11,18 @@ use std::time::Duration;
 
 use anabranch_crds::desired_pipe::DesiredPipe;
 use anabranch_crds::{Secrets, pipe};
+use anabranch_wire::versioned_json::Unreadable;
 use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Transaction};
+use tokio_postgres::{Client, Row, Transaction};
 
 use super::{DeliveryError, describe};
 use crate::batch::{Batch, unpack};
 use crate::json::field_names;
 use crate::postgres::{PostgresClient, quote, quote_table};
 use crate::retry::Refused;
+use crate::state::{ReadError, check_sequence_number};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const CREATE_POSITIONS: &str = "CREATE TABLE IF NOT EXISTS anabranch_positions \
@@ -73,9 +75,9 @@ impl PostgresTarget {
         let client = self.connect().await?;
         let query = "SELECT position FROM anabranch_positions WHERE pipe = $1 AND shard = $2";
         let row = client.query_opt(query, &[&self.pipe, &shard_key]).await;
-        let position: Option<String> = row
-            .map_err(|error| delivery_error(&error))?
-            .map(|row| row.get(0));
+        let row = row.map_err(|error| delivery_error(&error))?;
+        let position = row.map(|row| stored_position(shard_key, &row)).transpose();
+        let position = position.map_err(|error| DeliveryError::Unavailable(error.to_string()))?;
         lock(&self.positions).insert(shard_key.to_owned(), position.clone());
         lock(&self.idle).push(client);
         Ok(position)
@@ -186,6 +188,16 @@ impl PostgresTarget {
         created.map_err(|error| delivery_error(&error))?;
         Ok(client)
     }
+}
+
+/// The position in a row of `anabranch_positions`.
+fn stored_position(shard_key: &str, row: &Row) -> Result<String, ReadError> {
+    let name = format!("the row {shard_key} of anabranch_positions");
+    let position: String = row
+        .try_get(0)
+        .map_err(|error| Unreadable::content(&name, &describe(&error)))?;
+    check_sequence_number(&name, &position)?;
+    Ok(position)
 }
 
 /// The records as JSON lists, by the columns that they have. So columns that a record leaves out get their defaults.

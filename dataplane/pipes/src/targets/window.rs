@@ -18,7 +18,7 @@ use super::{DeliveryError, shorten};
 use crate::batch::Batch;
 use crate::function::{WindowBounds, WindowCall, kinesis_event, refused_records};
 use crate::retry::Refused;
-use crate::state::{PipeState, WriteError};
+use crate::state::{PipeState, ProgressEntry, WriteError};
 
 /// The maximum size of a state. A larger one ends its window early, as in AWS Lambda.
 const STATE_BYTES_MAX: usize = 1 << 20;
@@ -44,6 +44,12 @@ pub(crate) struct ShardWindow {
     /// Milliseconds since 1970. `None` if no window is open.
     start: Option<i64>,
     state: Value,
+}
+
+impl ProgressEntry for ShardWindow {
+    fn sequence_numbers(&self) -> impl Iterator<Item = &str> {
+        self.position.as_deref().into_iter()
+    }
 }
 
 /// A time between two multiples of the window's length.
@@ -102,7 +108,6 @@ impl WindowTarget {
     pub(crate) async fn position(&self, shard_key: &str) -> Result<Option<String>, DeliveryError> {
         let stored = self.state.window(&self.pipe, shard_key).await;
         let stored = stored.map_err(|error| DeliveryError::Unavailable(error.to_string()))?;
-        let stored = stored.and_then(|stored| serde_json::from_value(stored).ok());
         let window: ShardWindow = stored.unwrap_or_default();
         let position = window.position.clone();
         self.lock().insert(shard_key.to_owned(), Arc::new(window));

@@ -1,0 +1,180 @@
+//! The stored values of tables and positions, and those of other releases.
+
+use anabranch_consumers::{LIST_LEASES, STORE_POSITIONS};
+use anabranch_domain::Timestamp;
+use anabranch_shard_api::StateRequest;
+use anabranch_state::{Change, Restore as _, StateMachine, Values};
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use crate::RestoreTables;
+
+/// These values are on disks: they never change.
+const DEFINITION: &str = r#"{"create":{"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"S"},{"AttributeName":"n","AttributeType":"N"}],"BillingMode":"PAY_PER_REQUEST","DeletionProtectionEnabled":false,"KeySchema":[{"AttributeName":"k","KeyType":"HASH"},{"AttributeName":"n","KeyType":"RANGE"}],"TableName":"app"},"created":1766000000.0,"pointInTimeRecovery":true,"tableId":"5f0c","tags":[{"Key":"team","Value":"a"}],"timeToLive":"expires"}"#;
+const ITEM_KEY: &[u8] = b"iapp\0\0\0\0\x03S:xN:250031200000000000000000000000000000000000000";
+const ITEM: &str = r#"{"b":{"B":"AKs="},"bs":{"BS":["AQ=="]},"k":{"S":"x"},"l":{"L":[{"NULL":true},{"BOOL":false}]},"m":{"M":{"a":{"N":"1.5"}}},"n":{"N":"120"},"ns":{"NS":["1","2"]},"ss":{"SS":["a","b"]}}"#;
+const POSITION: &str = r#"{"application":"c","key":"shardId-000000000000","owner":null,"checkpoint":"49","renewal":"1766000000","is_fan_out":true}"#;
+
+struct State {
+    machine: Box<dyn StateMachine>,
+    values: Values,
+}
+
+impl State {
+    fn restored(stored: &[(&[u8], &str)]) -> Self {
+        let copy = Bytes::copy_from_slice;
+        let values: Values = stored
+            .iter()
+            .map(|(key, value)| (copy(key), copy(value.as_bytes())))
+            .collect();
+        let tables = RestoreTables {
+            account: "000000000000".parse().expect("an account"),
+            region: "us-east-1".parse().expect("a region"),
+            table_bytes_max: 1 << 20,
+        };
+        Self {
+            machine: tables.restore(&values).expect("restored"),
+            values,
+        }
+    }
+
+    /// The output, or the error.
+    fn call(&mut self, operation: &str, body: &Value) -> Result<Value, String> {
+        let request = StateRequest {
+            operation: operation.to_owned(),
+            body: body.to_string().into(),
+        };
+        let now = Timestamp::from_secs(1_766_000_001);
+        let executed = self
+            .machine
+            .execute(&request, &self.values, now)
+            .expect("executed");
+        for Change { key, value } in executed.changes {
+            match value {
+                Some(value) => self.values.insert(key, value),
+                None => self.values.remove(&key),
+            };
+        }
+        let body = executed.response.body;
+        if executed.response.is_ok {
+            Ok(serde_json::from_slice(&body).unwrap_or_default())
+        } else {
+            Err(String::from_utf8_lossy(&body).into_owned())
+        }
+    }
+
+    /// Stores the definition again, without a change.
+    fn tag(&mut self) {
+        let arn = "arn:aws:dynamodb:us-east-1:000000000000:table/app";
+        let request = json!({ "ResourceArn": arn, "Tags": [{ "Key": "team", "Value": "a" }] });
+        self.values.remove(&b"tapp"[..]);
+        self.call("TagResource", &request).expect("tagged");
+    }
+}
+
+fn parsed(text: &str) -> Value {
+    serde_json::from_str(text).expect("JSON")
+}
+
+fn key() -> Value {
+    json!({ "TableName": "app", "Key": { "k": { "S": "x" }, "n": { "N": "1.2e2" } } })
+}
+
+fn definition_with(member: &str, value: Value) -> String {
+    let mut definition = parsed(DEFINITION);
+    definition[member] = value;
+    definition.to_string()
+}
+
+#[test]
+fn golden_values_are_read_and_written() {
+    let mut state = State::restored(&[
+        (b"tapp", DEFINITION),
+        (ITEM_KEY, ITEM),
+        (b"fc\0shardId-000000000000", POSITION),
+    ]);
+    let golden = state.values.clone();
+    assert_eq!(
+        state.call("GetItem", &key()),
+        Ok(json!({ "Item": parsed(ITEM) }))
+    );
+    let positions = json!([parsed(POSITION)]);
+    assert_eq!(state.call(LIST_LEASES, &Value::Null), Ok(positions.clone()));
+    state.call("DeleteItem", &key()).expect("deleted");
+    assert!(!state.values.contains_key(ITEM_KEY));
+
+    state.values.clear();
+    state.tag();
+    state
+        .call(
+            "PutItem",
+            &json!({ "TableName": "app", "Item": parsed(ITEM) }),
+        )
+        .expect("put");
+    state.call(STORE_POSITIONS, &positions).expect("stored");
+    assert_eq!(state.values, golden);
+}
+
+#[test]
+fn new_members_keys_and_positions_are_kept() {
+    let definition = definition_with("replicas", json!(["a"]));
+    let mut state = State::restored(&[
+        (b"tapp", &definition),
+        (b"qjobs", "?"),
+        (b"fc\0k", r#"{"version":2}"#),
+    ]);
+    let before = state.values.clone();
+    state.tag();
+    state.call(STORE_POSITIONS, &json!([])).expect("stored");
+    assert_eq!(state.values, before);
+}
+
+#[test]
+fn an_unreadable_table_is_named_and_stops_nothing_else() {
+    let newer = definition_with("version", json!(2));
+    let other = DEFINITION.replace(r#""app""#, r#""other""#);
+    for (definition, item, named) in [
+        (newer.as_str(), ITEM, "the table app has version 2"),
+        ("{}", ITEM, "the table app cannot be read (missing field"),
+        (
+            DEFINITION,
+            r#"{"k":{"S":"x"},"n":{"VECTOR":[1]}}"#,
+            "the table app cannot be read (an item",
+        ),
+        (
+            DEFINITION,
+            r#"{"k":{"S":"x"}}"#,
+            "the table app cannot be read",
+        ),
+    ] {
+        let mut state = State::restored(&[
+            (b"tapp", definition),
+            (ITEM_KEY, item),
+            (b"tother", &other),
+            (b"ppaused/a", "true"),
+        ]);
+        let before = state.values.clone();
+        let create = parsed(DEFINITION)["create"].take();
+        for (operation, request) in [
+            ("GetItem", &key()),
+            ("DeleteItem", &key()),
+            ("CreateTable", &create),
+        ] {
+            let error = state.call(operation, request).expect_err(operation);
+            assert!(error.contains(named), "{error}");
+        }
+        assert_eq!(state.values, before);
+        state
+            .call("Scan", &json!({ "TableName": "other" }))
+            .expect("scanned");
+        let listed = state.call("ListPipeState", &json!({ "Prefixes": [""] }));
+        assert_eq!(listed, Ok(json!({ "Entries": { "paused/a": true } })));
+
+        state
+            .call("DeleteTable", &json!({ "TableName": "app" }))
+            .expect("deleted");
+        assert_eq!(state.values.len(), 2);
+        state.call("CreateTable", &create).expect("created");
+        assert_eq!(state.call("GetItem", &key()), Ok(json!({})));
+    }
+}

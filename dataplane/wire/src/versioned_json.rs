@@ -1,0 +1,43 @@
+//! Decodes the JSON objects of the replicated state, which other releases may have written.
+//!
+//! An object without the member `version` has version 1, and version 1 is written without it. A new member needs no new version:
+//! decoding ignores it.
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+const VERSION: u64 = 1;
+
+/// A stored value that this release cannot use. Callers must not take it for absent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unreadable {
+    #[error(
+        "{name} has version {found}, and this release reads version {VERSION}: run the release that wrote it"
+    )]
+    Version { name: String, found: String },
+    #[error("{name} cannot be read ({detail}): run the release that wrote it")]
+    Content { name: String, detail: String },
+}
+
+impl Unreadable {
+    pub fn content(name: &str, detail: &dyn std::fmt::Display) -> Self {
+        Self::Content {
+            name: name.to_owned(),
+            detail: detail.to_string(),
+        }
+    }
+}
+
+/// Decodes a stored object. `name` names it in the error.
+pub fn decode<T: DeserializeOwned>(name: &str, stored: &Value) -> Result<T, Unreadable> {
+    let Some(members) = stored.as_object() else {
+        return Err(Unreadable::content(name, &"it is not a JSON object"));
+    };
+    match members.get("version") {
+        Some(found) if *found != VERSION => Err(Unreadable::Version {
+            name: name.to_owned(),
+            found: found.to_string(),
+        }),
+        _ => T::deserialize(stored).map_err(|error| Unreadable::content(name, &error)),
+    }
+}

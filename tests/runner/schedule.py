@@ -17,6 +17,8 @@ from runner.parts import SKIPPED, Lane, Part
 
 POLL_SECONDS = 0.2
 HEARTBEAT_SECONDS = 60
+#: Of compilers, so that the servers of other parts get the CPU when they need it.
+NICENESS = 10
 #: A part that is interrupted takes its servers and its cluster away.
 GOODBYE_SECONDS = 90
 #: A part that takes longer hangs: it ends here, so that its log says where. Not for `make nightly`.
@@ -109,7 +111,7 @@ class Schedule:
 
     def _start(self, part: Part) -> None:
         log = self.logs / f"{part.name}.log"
-        low = ["nice", "-n", "10"] if part.lane is Lane.CPU else []
+        low = ["nice", "-n", str(NICENESS)] if part.lane is Lane.CPU else []
         command = [*low, "bash", "-euo", "pipefail", "-c", part.command]
         with log.open("wb") as file:
             output = None if part.name == self.live else file
@@ -121,6 +123,8 @@ class Schedule:
                 stderr=output and subprocess.STDOUT,
                 start_new_session=True,
             )
+        if low:
+            lower_priority_of_session(process.pid)
         self.running.append(Running(part, log, process, time.monotonic()))
         say(f"--- {part.name}: started")
 
@@ -174,6 +178,12 @@ def interrupt(parts: list[Running]) -> None:
             time.sleep(POLL_SECONDS)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(it.process.pid, signal.SIGKILL)
+
+
+def lower_priority_of_session(pid: int) -> None:
+    """With autogroups, Linux shares the CPU equally between sessions, and `nice` counts only within one (sched(7))."""
+    with contextlib.suppress(OSError):
+        Path(f"/proc/{pid}/autogroup").write_text(str(NICENESS))
 
 
 def has_ended(process: subprocess.Popen) -> bool:

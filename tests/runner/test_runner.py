@@ -52,6 +52,12 @@ def test_without_root_what_cannot_run_is_skipped_with_its_reason(tmp_path: Path,
     assert [it.part.name for it in schedule.results if not it.passed] == ["browser"]
 
 
+@pytest.mark.skipif(not Path("/proc/self/autogroup").exists(), reason="this kernel has no autogroups")
+def test_compilers_have_a_lower_priority_than_other_sessions(tmp_path: Path) -> None:
+    command = "timeout 30 sh -c 'until grep --quiet \"nice 10$\" /proc/self/autogroup; do sleep 0.1; done'"
+    assert [it.passed for it in run(tmp_path, Part("compiler", command)).results] == [True]
+
+
 def test_a_part_that_looks_at_the_whole_machine_runs_alone(tmp_path: Path) -> None:
     alone = Part("alone", "test ! -e busy", Lane.ALONE)
     others = [Part(name, "touch busy; sleep 0.3; rm -f busy", Lane.WAITING) for name in ("a", "b", "c")]

@@ -12,6 +12,7 @@ import pytest
 
 from harness.kinesis import eventually
 from harness.server import Server, binary, free_port
+from image.anabranch import release_binary
 from install.conftest import ROOT, SETUP, output
 
 
@@ -69,3 +70,12 @@ def test_commands_that_make_run_prints(environment, tmp_path):
     finally:
         server.kill()
         server.wait()
+
+
+def test_link_to_the_dev_build_is_not_packaged(tmp_path, monkeypatch):
+    (tmp_path / "release").mkdir()
+    (tmp_path / "release/anabranch").symlink_to("../debug/anabranch")
+    monkeypatch.setenv("CARGO_TARGET_DIR", str(tmp_path))
+    monkeypatch.delenv("ANABRANCH_BIN", raising=False)
+    with pytest.raises(SystemExit, match="make build"):
+        release_binary()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from pipes.programs import IcebergCatalog, Store, wait_until_stable
 
@@ -62,6 +63,9 @@ def test_each_record_is_one_row(kinesis, make_stream, start_pipe, catalog):
     rows = catalog.rows("web.clicks")
     assert sorted(row["id"] for row in rows) == list(range(total))
     assert {(row["kind"], row["at"].isoformat()) for row in rows} == {(f"k{n}", "2026-01-31T12:00:00+00:00") for n in range(3)}
+    # Later releases recognise a commit by this property: its form never changes.
+    for snapshot in catalog.client.load_table("web.clicks").snapshots():
+        assert re.fullmatch(stream + r"/\d{8}T\d{6}Z-[0-9a-f]{8}", snapshot.summary["anabranch.files"])
 
 
 # Each process of the tests starts a catalog of its own.

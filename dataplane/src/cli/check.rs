@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_line,
 };
-use anabranch_store_rocksdb::{CheckReport, ReserveSize, RocksOptions, RocksStore};
+use anabranch_store_rocksdb::{
+    CheckReport, ReserveSize, RocksOptions, RocksStore, check_before_migration, needs_migration,
+};
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
@@ -13,6 +15,7 @@ use serde_json::json;
 /// Verify the data directory of a stopped server
 ///
 /// Repairs the index, reads every record and says which are damaged. A server with replicas repairs these itself.
+/// A directory of data format 1 is read up to its first damage, and is not migrated.
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
     /// The data directory, as in `--data-dir` of the server
@@ -56,6 +59,10 @@ fn check(directory: &Path) -> anyhow::Result<CheckReport> {
     if !directory.join("FORMAT").exists() {
         anyhow::bail!("{} is not a data directory", directory.display());
     }
+    let context = || format!("check {}", directory.display());
+    if needs_migration(directory) {
+        return check_before_migration(directory).with_context(context);
+    }
     let options = RocksOptions {
         reserve: ReserveSize::Bytes(0),
         ..RocksOptions::default()
@@ -63,5 +70,5 @@ fn check(directory: &Path) -> anyhow::Result<CheckReport> {
     let check = || RocksStore::open(directory, &options)?.check();
     // Opening repairs an index whose damage was found by reading it.
     let report = check().or_else(|_| check());
-    report.with_context(|| format!("check {}", directory.display()))
+    report.with_context(context)
 }

@@ -51,7 +51,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     anabranch_store::failpoints::arm_from_environment()?;
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
-    let store = open_store(&options.data_dir, &options.storage, &store_metrics)?;
+    let (directory, storage) = (&options.data_dir, &options.storage);
+    let store = open_store(directory, storage, &store_metrics, options.admin_listen).await?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
     let limits = limits(&options.limits);

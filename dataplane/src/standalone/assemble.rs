@@ -1,5 +1,6 @@
 //! Builds the components of a standalone server from its options. Opens files but starts no tasks.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +18,14 @@ use anabranch_shard_api::{KeyFile, ShardClient, StateClient};
 use anabranch_state::{LocalStates, Restore};
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{DiskFault, Family, Store, StoreError, WriteSet, commit};
-use anabranch_store_rocksdb::{ReserveSize, RocksOptions, RocksStore};
+use anabranch_store_rocksdb::{ReserveSize, RocksOptions, RocksStore, needs_migration};
 use anabranch_tables::RestoreTables;
 use anabranch_wire::opaque_token::TokenKey;
 use anyhow::Context;
 use prometheus::Registry;
 use tracing::warn;
 
-use super::{StandaloneOptions, limits};
+use super::{StandaloneOptions, limits, migrating};
 use crate::standalone::options::StorageOptions;
 
 /// How long a put waits for a reshard. Longer than any reshard takes, and shorter than the read timeout of every SDK.
@@ -44,7 +45,8 @@ pub(crate) struct Components {
 pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Components> {
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
-    let store = open_store(&options.data_dir, &options.storage, &store_metrics)?;
+    let (directory, storage) = (&options.data_dir, &options.storage);
+    let store = open_store(directory, storage, &store_metrics, options.admin_listen).await?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
     let keys = Arc::new(open_keys(options, &*entropy)?);
@@ -103,10 +105,12 @@ pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Comp
     })
 }
 
-pub(crate) fn open_store(
+/// Opens the data directory. During a migration, `admin_listen` answers probes.
+pub(crate) async fn open_store(
     directory: &Path,
     storage: &StorageOptions,
     metrics: &StoreMetrics,
+    admin_listen: Option<SocketAddr>,
 ) -> anyhow::Result<Arc<dyn Store>> {
     let rocks = RocksOptions {
         reserve: storage
@@ -116,7 +120,13 @@ pub(crate) fn open_store(
         observer: Some(Arc::new(metrics.clone())),
         ..RocksOptions::default()
     };
-    let store = RocksStore::open(directory, &rocks).map_err(|error| {
+    let opened = match admin_listen {
+        Some(address) if needs_migration(directory) => {
+            migrating::open_and_answer_probes(directory, &rocks, address).await?
+        }
+        _ => RocksStore::open(directory, &rocks),
+    };
+    let store = opened.map_err(|error| {
         let hint = hint(&error);
         let context = format!("open the data directory {}{hint}", directory.display());
         anyhow::Error::new(error).context(context)

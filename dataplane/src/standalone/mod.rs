@@ -5,6 +5,7 @@
 
 pub(crate) mod assemble;
 pub(crate) mod limits;
+mod migrating;
 pub(crate) mod options;
 pub(crate) mod retention;
 pub(crate) mod scrubbing;

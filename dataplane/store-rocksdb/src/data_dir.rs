@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DIR/LOCK     advisory lock, held until the process ends; contains the process id
-//! DIR/FORMAT   "anabranch data 2\nuid <32 hexadecimal digits>\n", written once, atomically
+//! DIR/FORMAT   "anabranch data 2\nuid <32 hexadecimal digits>\n", replaced atomically, and only by `migration`
 //! DIR/SYNCED   empty; its modification time is that of the last sync (`fsync_probe`)
 //! DIR/log/     the log
 //! DIR/rocks/   RocksDB's own files
@@ -19,16 +19,48 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::fault::io_error;
 
-/// The format that this release writes, and the only one that it can read.
+/// The format that this release writes. It migrates all earlier ones.
 pub const FORMAT: u32 = 2;
 
 const MAGIC: &str = "anabranch data ";
+
+pub(crate) const ROCKS: &str = "rocks";
+pub(crate) const LOG: &str = "log";
+
+/// What the file `FORMAT` says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    One,
+    /// The files of format 1 and 2 are changing places.
+    Switching,
+    Current,
+}
+
+impl Format {
+    /// The text after [`MAGIC`].
+    fn text(self) -> String {
+        match self {
+            Self::One => "1".to_owned(),
+            // Not a number, so that earlier releases refuse the directory. They would take a missing `rocks/` for a new store.
+            Self::Switching => "1 to 2".to_owned(),
+            Self::Current => FORMAT.to_string(),
+        }
+    }
+}
 
 /// Random identity of a data directory. Replicas are identified by it, not by pod name or address.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct DataDirUid(u128);
 
 impl DataDirUid {
+    fn random() -> Self {
+        let mut bytes = [0; 16];
+        SystemRandom::new()
+            .fill(&mut bytes)
+            .expect("the kernel's random source does not fail once it is seeded");
+        Self(u128::from_be_bytes(bytes))
+    }
+
     pub const fn to_bits(self) -> u128 {
         self.0
     }
@@ -50,6 +82,7 @@ impl fmt::Debug for DataDirUid {
 #[derive(Debug)]
 pub(crate) struct DataDir {
     path: PathBuf,
+    format: Format,
     uid: DataDirUid,
     lock: File,
 }
@@ -60,15 +93,35 @@ impl DataDir {
         fs::create_dir_all(path).map_err(|error| io_error("create the data directory", &error))?;
         let lock = lock(path)?;
         failpoints::pass(failpoints::OPEN_BEFORE_FORMAT)?;
-        let uid = match read_format(path)? {
-            Some(uid) => uid,
-            None => write_format(path)?,
+        let (format, uid) = if let Some(found) = read_format(path)? {
+            found
+        } else {
+            let uid = DataDirUid::random();
+            write_format(path, Format::Current, uid)?;
+            (Format::Current, uid)
         };
         Ok(Self {
             path: path.to_owned(),
+            format,
             uid,
             lock,
         })
+    }
+
+    /// Creates an empty data directory of the current format with the ID of this one.
+    pub(crate) fn create_twin(&self, path: &Path) -> Result<(), StoreError> {
+        fs::create_dir(path).map_err(|error| io_error("create the data directory", &error))?;
+        write_format(path, Format::Current, self.uid)
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        self.format
+    }
+
+    pub(crate) fn set_format(&mut self, format: Format) -> Result<(), StoreError> {
+        write_format(&self.path, format, self.uid)?;
+        self.format = format;
+        Ok(())
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -80,7 +133,7 @@ impl DataDir {
     }
 
     pub(crate) fn log_path(&self) -> PathBuf {
-        self.path.join("log")
+        self.path.join(LOG)
     }
 
     pub(crate) fn uid(&self) -> DataDirUid {
@@ -96,7 +149,7 @@ impl Drop for DataDir {
 }
 
 fn rocks_path(path: &Path) -> PathBuf {
-    path.join("rocks")
+    path.join(ROCKS)
 }
 
 fn lock(path: &Path) -> Result<File, StoreError> {
@@ -125,7 +178,8 @@ fn lock(path: &Path) -> Result<File, StoreError> {
     Ok(file)
 }
 
-fn read_format(path: &Path) -> Result<Option<DataDirUid>, StoreError> {
+/// `None` if the directory is new.
+pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, StoreError> {
     let invalid = |detail: &str| StoreError::NotADataDirectory {
         path: path.to_owned(),
         detail: detail.into(),
@@ -145,51 +199,45 @@ fn read_format(path: &Path) -> Result<Option<DataDirUid>, StoreError> {
         Err(error) => return Err(io_error("read FORMAT", &error)),
     };
     let mut lines = text.lines();
-    let format = lines.next().and_then(|line| line.strip_prefix(MAGIC));
-    let found: u32 = format
-        .and_then(|number| number.parse().ok())
-        .ok_or_else(|| invalid("its FORMAT file has an unknown first line"))?;
-    if found > FORMAT {
-        return Err(StoreError::NewerFormat {
-            path: path.to_owned(),
-            found,
-            supported: FORMAT,
+    let text = lines.next().and_then(|line| line.strip_prefix(MAGIC));
+    let text = text.unwrap_or_default();
+    let mut known = [Format::One, Format::Switching, Format::Current].into_iter();
+    let Some(format) = known.find(|format| format.text() == text) else {
+        return Err(match text.parse() {
+            Ok(found) if found > FORMAT => StoreError::NewerFormat {
+                path: path.to_owned(),
+                found,
+                supported: FORMAT,
+            },
+            _ => invalid("its FORMAT file has an unknown first line"),
         });
-    }
-    if found < FORMAT {
-        return Err(StoreError::OlderFormat {
-            path: path.to_owned(),
-            found,
-            supported: FORMAT,
-        });
-    }
+    };
     let uid = lines.next().and_then(|line| line.strip_prefix("uid "));
     let uid = uid
         .filter(|uid| uid.len() == 32)
         .and_then(|uid| u128::from_str_radix(uid, 16).ok());
-    uid.map(|uid| Some(DataDirUid(uid)))
+    uid.map(|uid| Some((format, DataDirUid(uid))))
         .ok_or_else(|| invalid("its FORMAT file has no valid uid"))
 }
 
-fn write_format(path: &Path) -> Result<DataDirUid, StoreError> {
+fn write_format(path: &Path, format: Format, uid: DataDirUid) -> Result<(), StoreError> {
     let doing = "write FORMAT";
-    let mut bytes = [0; 16];
-    SystemRandom::new()
-        .fill(&mut bytes)
-        .expect("the kernel's random source does not fail once it is seeded");
-    let uid = DataDirUid(u128::from_be_bytes(bytes));
     let temporary = path.join("FORMAT.new");
     let write = || -> io::Result<()> {
         let mut file = File::create(&temporary)?;
-        write!(file, "{MAGIC}{FORMAT}\nuid {uid}\n")?;
+        write!(file, "{MAGIC}{}\nuid {uid}\n", format.text())?;
         file.sync_all()
     };
     write().map_err(|error| io_error(doing, &error))?;
     failpoints::pass(failpoints::OPEN_BEFORE_FORMAT_RENAME)?;
-    fs::rename(&temporary, path.join("FORMAT"))
-        .and_then(|()| File::open(path)?.sync_all())
-        .map_err(|error| io_error(doing, &error))?;
-    Ok(uid)
+    fs::rename(&temporary, path.join("FORMAT")).map_err(|error| io_error(doing, &error))?;
+    sync_directory(path)
+}
+
+/// Makes the names in a directory durable.
+pub(crate) fn sync_directory(path: &Path) -> Result<(), StoreError> {
+    let synced = File::open(path).and_then(|directory| directory.sync_all());
+    synced.map_err(|error| io_error("sync the data directory", &error))
 }
 
 #[cfg(test)]

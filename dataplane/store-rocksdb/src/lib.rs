@@ -14,6 +14,7 @@ mod fsync_probe;
 mod index;
 mod index_rebuild;
 mod manifest;
+mod migration;
 mod open;
 mod options;
 mod queue;
@@ -25,6 +26,7 @@ mod tuning;
 
 pub use commit_thread::ASYNC_SYNC_DELAY_MAX;
 pub use data_dir::{DataDirUid, FORMAT};
+pub use migration::{check_before_migration, needs_migration};
 pub use options::{ReserveSize, RocksOptions};
 pub use read::CheckReport;
 pub use rocks_store::RocksStore;

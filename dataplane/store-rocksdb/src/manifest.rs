@@ -19,8 +19,8 @@ use tracing::warn;
 
 use crate::fault::io_error;
 
-const BLOCK_BYTES: usize = 32 * 1024;
-const HEADER_BYTES: usize = 7;
+pub(crate) const BLOCK_BYTES: usize = 32 * 1024;
+pub(crate) const HEADER_BYTES: usize = 7;
 
 /// Cuts the manifest in RocksDB's directory `path` before its first invalid record. The directory may not exist yet.
 pub(crate) fn cut_torn_end(path: &Path) -> Result<(), StoreError> {
@@ -67,6 +67,6 @@ fn valid_bytes(manifest: &[u8]) -> usize {
 }
 
 /// Masks a checksum as RocksDB does (`util/crc32c.h`).
-const fn masked(checksum: u32) -> u32 {
+pub(crate) const fn masked(checksum: u32) -> u32 {
     checksum.rotate_right(15).wrapping_add(0xa282_ead8)
 }

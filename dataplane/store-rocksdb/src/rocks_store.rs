@@ -17,7 +17,6 @@ use crate::data_dir::{DataDir, DataDirUid};
 use crate::fault::io_error;
 use crate::fsync_probe::FsyncProbe;
 use crate::index::Index;
-use crate::index_rebuild;
 use crate::open::Database;
 use crate::options::RocksOptions;
 use crate::queue::{Answer, Bounds, CommitQueue, Request};
@@ -27,6 +26,7 @@ use crate::segments::contents::Remains;
 use crate::segments::files::SegmentFiles;
 use crate::segments::sparse::{Copied, SparseSegment};
 use crate::segments::writer::LogWriter;
+use crate::{index_rebuild, migration};
 
 /// Where groups are committed.
 enum CommitsOn {
@@ -47,9 +47,10 @@ pub struct RocksStore {
 }
 
 impl RocksStore {
-    /// Opens the data directory `dir`, or creates it. The time does not depend on the amount of data.
+    /// Opens the data directory `dir`, or creates it. The time does not depend on the amount of data, unless the directory
+    /// [needs a migration](crate::needs_migration).
     pub fn open(dir: &Path, options: &RocksOptions) -> Result<Self, StoreError> {
-        let data_dir = Arc::new(DataDir::open(dir)?);
+        let data_dir = Arc::new(migration::open(dir, options)?);
         let reserve = Arc::new(DiskReserve::new(dir, options.reserve)?);
         failpoints::pass(failpoints::OPEN_BEFORE_ROCKS)?;
         let database = Arc::new(index_rebuild::open(&data_dir, options)?);

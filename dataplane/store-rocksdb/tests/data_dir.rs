@@ -3,7 +3,7 @@
 use std::fs;
 
 use anabranch_store::{Family, Store, StoreError, WriteSet};
-use anabranch_store_rocksdb::{FORMAT, RocksOptions, RocksStore};
+use anabranch_store_rocksdb::{FORMAT, RocksOptions, RocksStore, needs_migration};
 
 use crate::support::append;
 
@@ -69,12 +69,17 @@ fn a_newer_format_is_refused_with_both_numbers() {
 }
 
 #[test]
-fn an_older_format_is_refused_with_what_to_do() {
+fn a_directory_of_format_1_without_a_database_is_migrated_and_keeps_its_identity() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    fs::write(dir.path().join("FORMAT"), "anabranch data 1\n").expect("written");
-    let error = refusal(dir.path());
-    assert!(matches!(error, StoreError::OlderFormat { .. }), "{error}");
-    assert!(error.to_string().contains("start with an empty directory"));
+    let (path, uid) = (dir.path().join("FORMAT"), format!("{:032x}", 7));
+    fs::write(&path, format!("anabranch data 1\nuid {uid}\n")).expect("written");
+    assert!(needs_migration(dir.path()));
+    let store = open(dir.path()).expect("migrated");
+    assert_eq!(store.uid().to_bits(), 7);
+    append(&store, 1, 1, b"value").expect("written");
+    assert!(!needs_migration(dir.path()));
+    let text = fs::read_to_string(&path).expect("a format file");
+    assert_eq!(text, format!("anabranch data {FORMAT}\nuid {uid}\n"));
 }
 
 #[test]
@@ -89,6 +94,7 @@ fn a_damaged_or_missing_format_file_is_refused_and_not_replaced() {
         "anabranch data \n",
         "anabranch data 2\nuid 12\n",
         "anabranch data 2\n",
+        "anabranch data 0\nuid 00000000000000000000000000000007\n",
     ] {
         fs::write(&path, damaged).expect("written");
         assert!(
@@ -114,6 +120,7 @@ fn an_incomplete_format_file_is_rewritten() {
     append(&store, 1, 1, b"value").expect("written");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn opening_does_not_read_the_data() {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -133,6 +140,7 @@ fn opening_does_not_read_the_data() {
 }
 
 /// Bytes that this process has read from the operating system.
+#[cfg(target_os = "linux")]
 fn bytes_read() -> u64 {
     let text = fs::read_to_string("/proc/self/io").expect("procfs");
     let line = text

@@ -211,8 +211,8 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
             { "name": "shard", "containerPort": settings.port, "protocol": "TCP" },
             { "name": "admin", "containerPort": 9567, "protocol": "TCP" },
         ],
-        // Replaying a large write-ahead log takes time.
-        "startupProbe": { "httpGet": probe("/readyz"), "periodSeconds": 1, "failureThreshold": 300 },
+        // Replaying a large write-ahead log takes time. A migration can take longer, and answers `/healthz` meanwhile.
+        "startupProbe": { "httpGet": probe("/healthz"), "periodSeconds": 1, "failureThreshold": 300 },
         "readinessProbe": { "httpGet": probe("/readyz"), "periodSeconds": 5 },
         "livenessProbe": { "httpGet": probe("/healthz"), "periodSeconds": 10, "failureThreshold": 6 },
         "resources": resources(pool),

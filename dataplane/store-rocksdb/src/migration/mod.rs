@@ -1,0 +1,220 @@
+//! Migrates a data directory from format 1 to format 2. `docs/adr/0011-data-migration.md` has the reasons.
+//!
+//! ```text
+//! FORMAT says   step     what happens                                                  after a crash
+//! 1             copy     all values go to a new store in `migration-1-to-2/`           continues after its last key
+//! 1             verify   the new store is opened again and compared with the old one   starts again
+//! 1 to 2        switch   `rocks/` and `log/` change places with those of the copy      continues
+//! 2             remove   `migration-1-to-2/` is deleted, with the old files in it      continues
+//! ```
+//!
+//! Nothing writes to the old files. Until the switch, the old release can still run on them.
+
+mod copy;
+mod format1;
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anabranch_store::{DiskFault, StoreError, failpoints};
+use tracing::{error, info, warn};
+
+use self::format1::OldStore;
+use crate::data_dir::{self, DataDir, Format, LOG, ROCKS, sync_directory};
+use crate::fault::io_error;
+use crate::options::{ReserveSize, RocksOptions};
+use crate::read::CheckReport;
+use crate::reserve::DiskReserve;
+use crate::rocks_store::RocksStore;
+
+/// A data directory of its own, with the same ID.
+const STAGING: &str = "migration-1-to-2";
+/// In [`STAGING`]: which state of the old store the copy was made from.
+const SOURCE: &str = "SOURCE";
+/// In [`STAGING`]: the old `rocks/`, after the switch.
+const OLD_ROCKS: &str = "old-rocks";
+
+// The fail-points, in order. `tests/releases` reads their names from this file.
+const BEFORE_SOURCE: &str = "store-migration-before-source";
+const BEFORE_BATCH: &str = "store-migration-before-batch";
+const BEFORE_VERIFY: &str = "store-migration-before-verify";
+const BEFORE_SWITCH: &str = "store-migration-before-switch";
+const BEFORE_MOVE: &str = "store-migration-before-move";
+const BEFORE_FORMAT: &str = "store-migration-before-format";
+const BEFORE_REMOVAL: &str = "store-migration-before-removal";
+
+/// What the log and its index need for an entry beside its value, with room for a compaction of the index.
+const ENTRY_OVERHEAD_BYTES: u64 = 160;
+const MIB: u64 = 1 << 20;
+
+/// Whether [`RocksStore::open`] migrates `dir`. That takes time in proportion to its size.
+pub fn needs_migration(dir: &Path) -> bool {
+    matches!(
+        data_dir::read_format(dir),
+        Ok(Some((Format::One | Format::Switching, _)))
+    )
+}
+
+/// Reads and verifies a directory that [needs a migration](needs_migration), and leaves it in its format. The report ends at the
+/// first damage.
+pub fn check_before_migration(dir: &Path) -> Result<CheckReport, StoreError> {
+    let data_dir = DataDir::open(dir)?;
+    if data_dir.format() != Format::One {
+        return Err(StoreError::NotADataDirectory {
+            path: dir.to_owned(),
+            detail: "its migration was interrupted: start the server to complete it".into(),
+        });
+    }
+    OldStore::open(&data_dir)?.check()
+}
+
+/// Locks the data directory `dir`, and brings it to the current format.
+pub(crate) fn open(dir: &Path, options: &RocksOptions) -> Result<DataDir, StoreError> {
+    let mut data_dir = DataDir::open(dir)?;
+    let staging = dir.join(STAGING);
+    if data_dir.format() == Format::One {
+        if let Err(failure) = stage(&data_dir, &staging, options) {
+            error!(%failure, "migration failed: the data is unchanged, and the previous release still opens it");
+            if let Err(failure) = remove_staging(&staging) {
+                warn!(%failure, "the incomplete copy still uses disk space");
+            }
+            return Err(failure);
+        }
+        failpoints::pass(BEFORE_SWITCH)?;
+        data_dir.set_format(Format::Switching)?;
+    }
+    if data_dir.format() == Format::Switching {
+        switch(dir, &staging)?;
+        failpoints::pass(BEFORE_FORMAT)?;
+        data_dir.set_format(Format::Current)?;
+    }
+    if staging.exists() {
+        failpoints::pass(BEFORE_REMOVAL)?;
+        remove_staging(&staging)?;
+        info!("migration complete");
+    }
+    Ok(data_dir)
+}
+
+/// Leaves a durable and verified copy of the old store in `staging`.
+fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(), StoreError> {
+    if data_dir.log_path().symlink_metadata().is_ok() {
+        return Err(StoreError::NotADataDirectory {
+            path: data_dir.path().to_owned(),
+            detail: format!("format 2 needs the name `{LOG}` in it: move that file or folder away")
+                .into(),
+        });
+    }
+    let old = OldStore::open(data_dir)?;
+    let size = old.size()?;
+    // If the old release ran after an interrupted migration, the copy is out of date.
+    let source = old.version().to_string();
+    let resumes = fs::read(staging.join(SOURCE)).is_ok_and(|found| found == source.as_bytes());
+    if !resumes {
+        remove_staging(staging)?;
+    }
+    info!(
+        entries = size.entries,
+        bytes = size.bytes,
+        resumes,
+        "migrating the data directory from format 1 to format 2"
+    );
+    let disk = DiskReserve::new(data_dir.path(), options.reserve)?;
+    // The old files are deleted before the first put, so only the store itself needs a reserve.
+    let reserve_bytes = disk.reserve_bytes().min(options.reserve_bytes_min());
+    let needed_bytes = copy_bytes_max(size, options) + reserve_bytes;
+    check_space(needed_bytes, disk.free_bytes() + file_bytes(staging))?;
+    if !resumes {
+        data_dir.create_twin(staging)?;
+        failpoints::pass(BEFORE_SOURCE)?;
+        let written = fs::write(staging.join(SOURCE), source);
+        written.map_err(|error| io_error("start the migration", &error))?;
+    }
+    let options = RocksOptions {
+        reserve: ReserveSize::Bytes(reserve_bytes),
+        observer: None,
+        ..options.clone()
+    };
+    copy::copy(&old, &RocksStore::open(staging, &options)?, size.entries)?;
+    failpoints::pass(BEFORE_VERIFY)?;
+    // Opened again, so that the comparison reads what the next start finds.
+    copy::verify(&old, &RocksStore::open(staging, &options)?, size.entries)?;
+    sync_directory(staging)?;
+    sync_directory(data_dir.path())
+}
+
+/// An upper estimate of the size of the new store.
+fn copy_bytes_max(size: format1::Size, options: &RocksOptions) -> u64 {
+    let overhead = size.entries.saturating_mul(ENTRY_OVERHEAD_BYTES);
+    let bytes = size.bytes.saturating_add(overhead).min(u64::MAX / 2);
+    // A batch that does not fit leaves the end of a segment empty. The last segment has its full size from the start.
+    bytes + bytes / 16 + (bytes + 4 * MIB).min(options.segment_bytes.into())
+}
+
+fn check_space(needed_bytes: u64, free_bytes: u64) -> Result<(), StoreError> {
+    if needed_bytes <= free_bytes {
+        return Ok(());
+    }
+    let (needed, free) = (needed_bytes.div_ceil(MIB), free_bytes / MIB);
+    Err(StoreError::Disk {
+        doing: "migrate from data format 1",
+        fault: DiskFault::NoSpace,
+        detail: format!(
+            "the copy needs {needed} MiB, and {free} MiB are free: enlarge the volume, or start the previous release and \
+             shorten the retention period"
+        )
+        .into(),
+    })
+}
+
+/// The size of all files below `path`. What cannot be read counts as empty.
+fn file_bytes(path: &Path) -> u64 {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let size = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => file_bytes(&entry.path()),
+        Ok(found) => found.len(),
+        Err(_) => 0,
+    };
+    entries.map(size).sum()
+}
+
+/// Puts the copy in the place of the old store. Each move is durable before the next one, and is skipped if it is done.
+fn switch(dir: &Path, staging: &Path) -> Result<(), StoreError> {
+    let mut moves: Vec<(PathBuf, PathBuf)> = Vec::new();
+    if staging.join(ROCKS).exists() && dir.join(ROCKS).exists() {
+        moves.push((dir.join(ROCKS), staging.join(OLD_ROCKS)));
+    }
+    for name in [ROCKS, LOG] {
+        if staging.join(name).exists() {
+            moves.push((staging.join(name), dir.join(name)));
+        } else if !dir.join(name).exists() {
+            return Err(StoreError::NotADataDirectory {
+                path: dir.to_owned(),
+                detail: format!("its migration was interrupted, and {STAGING}/{name} is missing")
+                    .into(),
+            });
+        }
+    }
+    for (from, to) in moves {
+        failpoints::pass(BEFORE_MOVE)?;
+        fs::rename(from, to).map_err(|error| io_error("move the migrated files", &error))?;
+        sync_directory(staging)?;
+        sync_directory(dir)?;
+    }
+    // An earlier start may have made the last move without its sync.
+    sync_directory(dir)
+}
+
+fn remove_staging(staging: &Path) -> Result<(), StoreError> {
+    let fail = |error: io::Error| io_error("remove the files of the migration", &error);
+    // First, so that no start resumes a copy of which files are missing.
+    if staging.join(SOURCE).exists() {
+        fs::remove_file(staging.join(SOURCE)).map_err(fail)?;
+        sync_directory(staging)?;
+    }
+    if staging.exists() {
+        fs::remove_dir_all(staging).map_err(fail)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,150 @@
+"""Three shard pods as processes on loopback addresses, and a client of their gRPC service.
+
+Without the Kubernetes API, pods find each other by DNS names. Each process has a mount namespace with its own /etc/hosts.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import json
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import grpc
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from grpc_tools import protoc
+
+from harness.kinesis import eventually
+from harness.server import Server, binary, free_port
+from releases.archive import START, FixedClock
+
+NAMESPACE = "kinesis"
+NAMES = ("pool-0", "pool-1", "pool-2")
+PROTO = Path(__file__).parents[2] / "dataplane/shard-api/proto/shard.proto"
+SERVICE = "anabranch.shard.v1.ShardService"
+#: 31664f8 has other names for these calls, and the same messages.
+EARLIER_NAMES = {"Create": "Form", "Close": "Seal", "TransferLeadership": "HandOver"}
+UNSHARE = ("unshare", "--user", "--map-root-user", "--mount")
+
+
+def can_unshare() -> bool:
+    return subprocess.run([*UNSHARE, "true"], capture_output=True).returncode == 0
+
+
+@functools.cache
+def methods() -> Any:
+    with tempfile.NamedTemporaryFile() as file:
+        assert protoc.main(["protoc", f"--proto_path={PROTO.parent}", f"--descriptor_set_out={file.name}", str(PROTO)]) == 0
+        described = descriptor_pb2.FileDescriptorSet.FromString(file.read())
+    pool = descriptor_pool.DescriptorPool()
+    pool.Add(described.file[0])
+    return pool.FindServiceByName(SERVICE).methods_by_name
+
+
+def shard(number: int, **more: Any) -> dict[str, Any]:
+    """Shard 0 is the only one of the stream `expiring`."""
+    return {
+        "uid": bytes([number + 1]) * 16,
+        "stream": "orders" if number else "expiring",
+        "id": number,
+        "created_ms": START * 1000,
+        "is_child": number in (2, 3),
+        "range_start": bytes(16),
+        "range_end": b"\xff" * 16,
+        **more,
+    }
+
+
+class Pod(Server):
+    def __init__(self, name: str, address: str, shard_port: int, folder: Path, env: dict[str, str]):
+        self.name, self.address, self.shard_port, self.folder = name, address, shard_port, folder
+        hosts = (*UNSHARE, "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', env["HOSTS"])
+        super().__init__(data_dir=folder / name, env=env, wrapper=hosts)
+
+    def command(self) -> list[str]:
+        command = [*self.wrapper, binary(), "shard", f"--pod-name={self.name}", f"--namespace={NAMESPACE}", "--no-limits"]
+        command += [f"--listen={self.address}:{self.shard_port}", f"--shard-port={self.shard_port}"]
+        command += [f"--admin-listen=127.0.0.1:{self.admin_port}", f"--data-dir={self.data_dir}"]
+        return [*command, f"--encryption-keys={self.folder / 'keys.yaml'}", "--retention-interval=1s"]
+
+    def call(self, name: str, seconds: float = 30, **fields: Any) -> Any:
+        method = methods()[name]
+        request = message_factory.GetMessageClass(method.input_type)(**fields).SerializeToString()
+        with grpc.insecure_channel(f"ipv4:{self.address}:{self.shard_port}", [("grpc.enable_http_proxy", 0)]) as channel:
+            try:
+                response = channel.unary_unary(f"/{SERVICE}/{name}")(request, seconds, wait_for_ready=True)
+            except grpc.RpcError as error:
+                if error.code() != grpc.StatusCode.UNIMPLEMENTED:
+                    raise
+                response = channel.unary_unary(f"/{SERVICE}/{EARLIER_NAMES[name]}")(request, seconds)
+        return message_factory.GetMessageClass(method.output_type).FromString(response)
+
+    def replica(self) -> dict[str, Any]:
+        return {"pod": self.name, "node": int.from_bytes(self.call("Describe").disk_uid[8:], "big")}
+
+    def identity(self) -> dict[str, Any]:
+        """The ID of the disk, and its shard manifest."""
+        described = self.call("Describe")
+        manifest = sorted(it.SerializeToString().hex() for it in described.shards)
+        return {"disk": described.disk_uid.hex(), "manifest": manifest}
+
+    def state(self, number: int) -> dict[str, Any] | None:
+        """What this replica has applied. The records are in their stored form, with the term and the index of their entry."""
+        facts = self.call("Facts", shard=shard(number))
+        read = self.call("Read", shard=shard(number), records_max=10_000, bytes_max=3 << 20, **{"from": {"trim_horizon": True}})
+        if not facts.HasField("facts") or not read.HasField("batch"):
+            return None
+        return {
+            "phase": facts.facts.phase,
+            "nextOrdinal": facts.facts.next_ordinal,
+            "voters": sorted([it.pod, it.node] for it in facts.facts.voters),
+            "entries": [[it.log_index, it.header.hex(), hashlib.sha256(it.payload).hexdigest()] for it in read.batch.slices],
+        }
+
+
+class Pods:
+    """The pods of one pool, with their volumes in `folder`. By default, nothing answers at the URL of their Kubernetes API."""
+
+    def __init__(self, folder: Path, scratch: Path, clock: FixedClock, api_port: int | None = None):
+        addresses = {name: f"127.0.0.{11 + index}" for index, name in enumerate(NAMES)}
+        (scratch / "hosts").write_text("".join(f"{ip} {name}.pool.{NAMESPACE}.svc\n" for name, ip in addresses.items()))
+        kubeconfig = {
+            "clusters": [{"name": "test", "cluster": {"server": f"http://127.0.0.1:{api_port or free_port()}"}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test"}}],
+            "current-context": "test",
+        }
+        (scratch / "kubeconfig").write_text(json.dumps(kubeconfig))
+        env = {**clock.environment(), "HOSTS": str(scratch / "hosts"), "KUBECONFIG": str(scratch / "kubeconfig")}
+        env |= {"HTTP_PROXY": "", "http_proxy": "", "HTTPS_PROXY": "", "https_proxy": ""}
+        port = free_port()
+        self.all = [Pod(name, address, port, folder, env) for name, address in addresses.items()]
+
+    def __enter__(self) -> Pods:
+        return self
+
+    def __exit__(self, kind: object, error: object, traceback: object) -> None:
+        for pod in self.all:
+            if error is not None:
+                print(pod.log_tail(30))
+            pod.discard()
+
+    def at_leader(self, name: str, **fields: Any) -> Any:
+        """Calls the running pods until one does not refuse."""
+
+        def attempt() -> list[Any]:
+            responses = (pod.call(name, **fields) for pod in self.all if pod.running())
+            return next(([response] for response in responses if not response.HasField("refused")), [])
+
+        return eventually(attempt, what=f"{name} at a leader")[0]
+
+    def append(self, number: int, label: str, key_id: str = "") -> int:
+        """Returns the ordinal of the first record. The label decides the token, so a repeated append is applied once."""
+        return int(self.at_leader("Append", **append_request(number, label, key_id)).appended.first_ordinal)
+
+
+def append_request(number: int, label: str, key_id: str = "") -> dict[str, Any]:
+    records = [{"partition_key": b"key", "data": label.encode() * count} for count in (1, 100)]
+    return {"shard": shard(number), "token": hashlib.sha256(label.encode()).digest()[:16], "records": records, "key_id": key_id}

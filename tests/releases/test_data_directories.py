@@ -1,0 +1,72 @@
+"""Today's binary opens what each release stored, gives the same answers, and continues."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness import kinesis as k
+from harness.clock import needs_faketime
+from releases.archive import assert_kept, releases, unpack
+from releases.pods import Pods, can_unshare
+from releases.stored_server import answers, data_of, pipe, plain, stored
+
+pytestmark = needs_faketime
+
+
+def test_both_releases_have_archives():
+    assert {"31664f8", "743f1a3"} <= set(releases("server")) & set(releases("pods"))
+
+
+@pytest.mark.parametrize("release", releases("server"))
+def test_a_server_gives_the_same_answers_and_continues_each_stream(release, tmp_path):
+    with stored(release, tmp_path) as (server, facts):
+        expected, kinesis = facts["answers"], k.client(server)
+        identity = (server.data_dir / "FORMAT").read_text().splitlines()[1]
+        server.start()
+        assert_kept(expected, answers(server, has_tables=facts["hasTables"]))
+        assert (server.data_dir / "FORMAT").read_text().splitlines()[1] == identity
+        by_old_iterator = kinesis.get_records(ShardIterator=facts["iterator"])["Records"]
+        assert_kept(expected["expiring"]["records"]["shardId-000000000000"], plain(by_old_iterator))
+
+        puts = {name: kinesis.put_record(StreamName=name, PartitionKey="key", Data=b"new") for name in expected["streams"]}
+        server.restart()
+        for name, put in puts.items():
+            *old, new = k.read_all(kinesis, name, put["ShardId"])
+            assert_kept(expected[name]["records"][put["ShardId"]], plain(old))
+            assert (new["Data"], new["SequenceNumber"]) == (b"new", put["SequenceNumber"])
+            assert all(int(record["SequenceNumber"]) < int(put["SequenceNumber"]) for record in old)
+
+
+@pytest.mark.parametrize("release", [release for release in releases("server") if release != "31664f8"])
+def test_a_pipe_resumes_at_its_position(release, tmp_path):
+    with stored(release, tmp_path) as (server, _):
+        kinesis = k.client(server.start())
+        source, delivered = data_of(kinesis, "source"), data_of(kinesis, "copy")
+        assert 0 < len(delivered) < len(source)
+        with pipe(server):
+            k.eventually(lambda: source[-1] in data_of(kinesis, "copy"), what="the last record in the copy")
+        assert data_of(kinesis, "copy") == source
+
+
+@pytest.mark.skipif(not can_unshare(), reason="this machine does not let tests create a mount namespace")
+@pytest.mark.parametrize("release", releases("pods"))
+def test_shard_pods_keep_their_identity_their_logs_and_their_raft_state(release, tmp_path):
+    facts, clock = unpack(release, "pods", tmp_path)
+    with Pods(tmp_path, tmp_path, clock) as pods:
+        first, second, third = pods.all
+        # Of these two, only the first can lead shard 0. It must commit its last entry, and send two entries to the other.
+        first.start()
+        third.start()
+        trimmed = facts["states"][0]
+        assert pods.append(0, "new") == trimmed["nextOrdinal"] + 2, "after the two records of the uncommitted entry"
+        assert pods.append(0, "uncommitted") == trimmed["nextOrdinal"], "a retry is recognized"
+        second.start()
+        assert [pod.identity() for pod in pods.all] == facts["identities"]
+        for pod in pods.all:
+            k.eventually(lambda p=pod: (p.state(0) or {}).get("nextOrdinal") == trimmed["nextOrdinal"] + 4, what="shard 0")
+            found = pod.state(0)
+            assert (found["entries"][:-2], found["voters"]) == (trimmed["entries"], trimmed["voters"])
+            for number, state in enumerate(facts["states"][1:], 1):
+                k.eventually(lambda p=pod, n=number, s=state: p.state(n) == s, what=f"shard {number} on {pod.name}")
+        for number, key_id in ((2, "alias/aws/kinesis"), (4, "")):
+            assert pods.append(number, "new", key_id) == facts["states"][number]["nextOrdinal"]

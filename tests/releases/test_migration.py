@@ -1,0 +1,230 @@
+"""The migration from data format 1 with crashes, too little space and damage."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from harness import kinesis as k
+from harness.clock import needs_faketime
+from harness.server import Server, binary
+from releases.archive import assert_kept, built
+from releases.stored_server import answers, data_format, stored
+
+pytestmark = needs_faketime
+
+SOURCE = Path(__file__).parents[2] / "dataplane/store-rocksdb/src/migration/mod.rs"
+POINTS = re.findall(r'"(store-migration-[a-z-]+)"', SOURCE.read_text())
+#: Fail-points of the store, which the migration passes when it writes FORMAT and the copy.
+STORE_POINTS = (
+    "store-open-before-format-rename",
+    "store-open-after-rocks",
+    "store-commit-before-sync",
+    "store-close-before-flush",
+)
+IN_THE_COPY = "store-migration-before-batch=2*off->return(abort)"
+STAGING = "migration-1-to-2"
+
+
+@pytest.fixture
+def old(tmp_path):
+    with stored("31664f8", tmp_path) as (server, facts):
+        server.expected = facts["answers"]
+        yield server
+
+
+def files(directory: Path) -> dict[str, str]:
+    """The lock file has the ID of the last process."""
+    paths = (path for path in directory.rglob("*") if path != directory / "LOCK")
+    return {str(path): hashlib.sha256(path.read_bytes()).hexdigest() if path.is_file() else "" for path in paths}
+
+
+def newest(server: Server, pattern: str) -> Path:
+    return max((server.data_dir / "rocks").glob(pattern))
+
+
+def run_to_end(server: Server, points: str = "") -> int:
+    usual = server.env
+    server.env = {**usual, "ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": points}
+    server.spawn()
+    server.env = usual
+    return server.process.wait(60)
+
+
+def assert_migrates(server: Server) -> None:
+    server.start()
+    assert_kept(server.expected, answers(server, has_tables=False))
+    assert data_format(server.data_dir) == "2"
+    assert [path.name for path in server.data_dir.iterdir() if path.is_dir() and path.name not in ("log", "rocks")] == []
+    assert not list(server.data_dir.rglob("*.blob"))
+
+
+def assert_refuses(server: Server, reason: str, points: str = "") -> None:
+    before = files(server.data_dir)
+    assert run_to_end(server, points) == 1
+    assert re.search(reason, server.log()), server.log_tail()
+    assert files(server.data_dir) == before
+
+
+def check(server: Server) -> subprocess.CompletedProcess:
+    before = files(server.data_dir)
+    done = subprocess.run([binary(), "check", server.data_dir, "--output=json"], capture_output=True, text=True, timeout=60)
+    assert files(server.data_dir) == before
+    return done
+
+
+def test_the_archive_has_tables_blob_files_and_a_write_ahead_log(old):
+    assert data_format(old.data_dir) == "1"
+    assert all(newest(old, pattern).stat().st_size > 0 for pattern in ("*.sst", "*.blob", "*.log"))
+    assert len(POINTS) >= 7
+
+
+def test_the_log_shows_progress(old):
+    assert_migrates(old)
+    assert re.search(r"(?s)migrating the data directory.*copy\W+percent=100.*verify\W+percent=100.*migration complete", old.log())
+
+
+@pytest.mark.parametrize(
+    ("point", "passes"),
+    [(point, 0) for point in (*POINTS, *STORE_POINTS)]
+    + [(point, passes) for point in ("store-migration-before-move", "store-open-before-format-rename") for passes in (1, 2)]
+    + [(point, passes) for point in ("store-migration-before-batch", "store-commit-before-sync") for passes in (1, 3)],
+)
+def test_a_crash_at_any_step_loses_nothing(old, point, passes):
+    assert run_to_end(old, f"{point}={passes}*off->return(abort)") == -signal.SIGABRT
+    assert "migration complete" not in old.log()
+    assert_migrates(old)
+
+
+def test_a_migration_that_is_killed_again_and_again_comes_to_its_end(old):
+    starts = 0
+    while "migration progress" not in old.log():
+        assert run_to_end(old, f"{IN_THE_COPY};store-migration-before-verify=return(abort)") == -signal.SIGABRT
+        starts += 1
+        assert starts < 20, "each start copies two more batches"
+    assert starts > 1
+    assert_migrates(old)
+
+
+def test_writes_of_the_old_release_after_an_interrupted_migration_are_kept(old):
+    """The first half of the write-ahead log is an earlier state of the old release."""
+    wal = newest(old, "*.log")
+    whole = wal.read_bytes()
+    wal.write_bytes(whole[: len(whole) // 2])
+    assert run_to_end(old, "store-migration-before-switch=return(abort)") == -signal.SIGABRT
+    wal.write_bytes(whole)
+    assert_migrates(old)
+
+
+def test_a_copy_that_differs_does_not_replace_the_old_data(old):
+    assert run_to_end(old, "store-migration-before-verify=return(abort)") == -signal.SIGABRT
+    before = files(old.data_dir / "rocks")
+    segment = min((old.data_dir / STAGING / "log").iterdir())
+    segment.write_bytes(segment.read_bytes().replace(b"first 1000000 first", b"FIRST 1000000 first", 1))
+    assert run_to_end(old) == 1
+    assert (data_format(old.data_dir), files(old.data_dir / "rocks")) == ("1", before)
+    assert_migrates(old)
+
+
+@pytest.mark.parametrize("fault", ["eio", "enospc"])
+def test_a_disk_error_during_the_copy_changes_nothing(old, fault):
+    assert_refuses(old, "the data is unchanged", f"store-commit-before-sync=2*off->return({fault})")
+    assert_migrates(old)
+
+
+def test_probes_are_answered_during_the_migration(old):
+    old.env |= {"ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-migration-before-verify=pause"}
+    old.spawn()
+    k.eventually(lambda: "migration progress" in old.log(), what="the copy")
+    assert (old.admin_status("/healthz"), old.admin_status("/readyz")) == (200, 503)
+
+
+def test_too_little_space_is_reported_first_and_the_reported_size_is_enough(old, tmp_path):
+    disk = tmp_path / "disk"
+    disk.mkdir()
+    if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", disk]).returncode != 0:
+        pytest.skip("mounting a file system needs root")
+    try:
+        old.data_dir = Path(shutil.copytree(old.data_dir, disk / "data"))
+        old.extra_args.append("--reserve-bytes=256MiB")
+        assert_refuses(old, "enlarge the volume")
+        needed, free = map(int, re.search(r"needs (\d+) MiB, and (\d+) MiB are free", old.log()).groups())
+        subprocess.run(["mount", "-o", f"remount,size={32 + needed - free}m", disk], check=True)
+        assert_migrates(old)
+    finally:
+        old.kill()
+        subprocess.run(["umount", "--lazy", disk], check=True)
+
+
+@pytest.mark.parametrize("pattern", ["*.log", "MANIFEST-*"])
+@pytest.mark.parametrize(
+    "tail", [bytes(4096), b"\x01\x02\x03\x04\xff\x7f\x01cut short", b"\x01\x02\x03\x04\xff\x7f\x05recycled"], ids=len
+)
+def test_an_incomplete_write_of_the_old_release_is_ignored(old, pattern, tail):
+    with newest(old, pattern).open("ab") as file:
+        file.write(tail)
+    assert check(old).returncode == 0
+    assert_migrates(old)
+
+
+@pytest.mark.parametrize("pattern", ["*.blob", "*.sst", "*.log", "MANIFEST-*"])
+def test_damage_is_reported_and_changes_nothing(old, pattern):
+    # Some files have only trimmed entries, or copies of headers.
+    for path in (old.data_dir / "rocks").glob(pattern):
+        if content := bytearray(path.read_bytes()):
+            content[len(content) // 3] ^= 0xFF
+            path.write_bytes(content)
+    done = check(old)
+    assert done.returncode != 0 and "corrupt" in done.stdout + done.stderr
+    assert_refuses(old, "corrupt")
+
+
+@pytest.mark.parametrize("pattern", ["*.blob", "*.sst", "CURRENT"])
+def test_a_missing_file_is_reported_and_changes_nothing(old, pattern):
+    for path in (old.data_dir / "rocks").glob(pattern):
+        path.unlink()
+    assert_refuses(old, "No such file")
+
+
+def test_a_folder_with_the_name_of_the_new_log_is_left_alone(old):
+    (old.data_dir / "log").mkdir()
+    (old.data_dir / "log/server.txt").write_text("of the user")
+    assert_refuses(old, "move that file or folder away")
+
+
+def test_check_reads_format_1_and_does_not_migrate_it(old):
+    before = json.loads(check(old).stdout)
+    assert before["logBytes"] > 9_000_000 and before["damaged"] == []
+    assert run_to_end(old, "store-migration-before-move=1*off->return(abort)") == -signal.SIGABRT
+    assert "start the server to complete it" in check(old).stderr
+    assert run_to_end(old, "store-migration-before-removal=return(abort)") == -signal.SIGABRT
+    after = subprocess.run([binary(), "check", old.data_dir, "--output=json"], capture_output=True, check=True, timeout=60)
+    assert json.loads(after.stdout) == before
+
+
+@pytest.mark.nightly
+@pytest.mark.timeout(3600)
+def test_the_real_old_release_works_until_the_switch_and_refuses_afterwards(old, monkeypatch):
+    def old_binary():
+        monkeypatch.setenv("ANABRANCH_BIN", str(built("31664f8") / "bin/anabranch"))
+        return old
+
+    assert run_to_end(old, "store-migration-before-switch=return(abort)") == -signal.SIGABRT
+    k.client(old_binary().start()).put_record(StreamName="orders", PartitionKey="key", Data=b"between two migrations")
+    old.expected = answers(old, has_tables=False)
+    old.kill()
+    monkeypatch.undo()
+    assert run_to_end(old, "store-migration-before-move=1*off->return(abort)") == -signal.SIGABRT
+    assert_refuses(old_binary(), "is not a data directory")
+    monkeypatch.undo()
+    assert_migrates(old)
+    old.stop()
+    assert_refuses(old_binary(), "has data format 2")

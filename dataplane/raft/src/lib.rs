@@ -44,6 +44,9 @@ mod types;
 
 #[cfg(test)]
 mod conformance_test;
+#[cfg(test)]
+#[path = "../../store/tests/golden_file.rs"]
+mod golden_file;
 
 pub use group::Group;
 pub use group_settings::GroupSettings;

@@ -21,12 +21,20 @@ use crate::types::{Membership, StoredMembership, Vote, log_id, position};
 
 const FORMAT: u8 = 1;
 
-/// The stored bytes of `item` differ from what was written.
+/// A stored value cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the {item} of shard {shard} is damaged or of a newer release")]
-pub struct DamagedValue {
-    item: &'static str,
-    shard: ShardUid,
+pub enum InvalidValue {
+    #[error("the {item} of shard {shard} is damaged")]
+    Damaged { item: &'static str, shard: ShardUid },
+    /// The checksum is right.
+    #[error(
+        "the {item} of shard {shard} has format {found}, and this release reads format {FORMAT}: start the release that wrote it"
+    )]
+    UnknownFormat {
+        item: &'static str,
+        shard: ShardUid,
+        found: u8,
+    },
 }
 
 fn with_checksum(shard: ShardUid, mut body: Vec<u8>) -> Vec<u8> {
@@ -44,13 +52,14 @@ fn verified_body<'a>(
     item: &'static str,
     shard: ShardUid,
     bytes: &'a [u8],
-) -> Result<&'a [u8], DamagedValue> {
+) -> Result<&'a [u8], InvalidValue> {
     let body = bytes
         .split_last_chunk::<4>()
         .filter(|(body, crc)| checksum(shard, body) == u32::from_be_bytes(**crc));
     match body.and_then(|(body, _)| body.split_first()) {
         Some((&FORMAT, rest)) => Ok(rest),
-        _ => Err(DamagedValue { item, shard }),
+        Some((&found, _)) => Err(InvalidValue::UnknownFormat { item, shard, found }),
+        None => Err(InvalidValue::Damaged { item, shard }),
     }
 }
 
@@ -95,8 +104,8 @@ pub(crate) fn encode_vote(shard: ShardUid, vote: &Vote) -> Vec<u8> {
     with_checksum(shard, body)
 }
 
-pub(crate) fn decode_vote(shard: ShardUid, bytes: &[u8]) -> Result<Vote, DamagedValue> {
-    let bad = DamagedValue {
+pub(crate) fn decode_vote(shard: ShardUid, bytes: &[u8]) -> Result<Vote, InvalidValue> {
+    let bad = InvalidValue::Damaged {
         item: "vote",
         shard,
     };
@@ -134,10 +143,10 @@ pub(crate) fn decode_position(
     item: &'static str,
     shard: ShardUid,
     bytes: &[u8],
-) -> Result<Position, DamagedValue> {
+) -> Result<Position, InvalidValue> {
     let mut body = verified_body(item, shard, bytes)?;
     let found = get_position(&mut body).filter(|_| body.is_empty());
-    found.ok_or(DamagedValue { item, shard })
+    found.ok_or(InvalidValue::Damaged { item, shard })
 }
 
 /// The state machine at one log position: the snapshot for a lagging replica, and the starting point of recovery.
@@ -178,9 +187,9 @@ impl ShardSnapshot {
         with_checksum(shard, body)
     }
 
-    pub fn decode(shard: ShardUid, bytes: &[u8]) -> Result<Self, DamagedValue> {
+    pub fn decode(shard: ShardUid, bytes: &[u8]) -> Result<Self, InvalidValue> {
         let body = verified_body("snapshot", shard, bytes)?;
-        Self::parse(body).ok_or(DamagedValue {
+        Self::parse(body).ok_or(InvalidValue::Damaged {
             item: "snapshot",
             shard,
         })
@@ -216,19 +225,21 @@ impl ShardSnapshot {
     }
 }
 
-impl From<DamagedValue> for LogError {
-    fn from(damaged: DamagedValue) -> Self {
-        Self::DamagedValue(damaged.to_string())
+impl From<InvalidValue> for LogError {
+    fn from(invalid: InvalidValue) -> Self {
+        Self::DamagedValue(invalid.to_string())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
 
     use proptest::prelude::*;
 
     use super::*;
+    use crate::golden_file::unchanged;
+    use crate::types::Host;
 
     const SHARD: ShardUid = ShardUid::from_bits(7);
 
@@ -275,6 +286,71 @@ mod tests {
         assert_eq!(
             ShardSnapshot::decode(SHARD, &snapshot().encode(SHARD)),
             Ok(snapshot())
+        );
+    }
+
+    #[test]
+    fn values_have_their_golden_bytes() {
+        let vote = Vote::new_committed(4, 2);
+        let golden = unchanged("vote", &encode_vote(SHARD, &vote));
+        assert_eq!(decode_vote(SHARD, &golden), Ok(vote));
+        let position = Position {
+            term: 2,
+            leader: 1,
+            index: 40,
+        };
+        let golden = unchanged("position", &encode_position(SHARD, position));
+        assert_eq!(decode_position("purged", SHARD, &golden), Ok(position));
+        let golden = unchanged("snapshot", &snapshot().encode(SHARD));
+        assert_eq!(ShardSnapshot::decode(SHARD, &golden), Ok(snapshot()));
+        let initial_state = InitialState {
+            phase: ShardPhase::Open,
+            arrival_floor: Timestamp::from_millis(1_234),
+        };
+        unchanged(
+            "initial-state",
+            &encode_initial_state(SHARD, initial_state, 3),
+        );
+    }
+
+    #[test]
+    fn memberships_have_their_golden_bytes() {
+        let host = |node: u64| {
+            (
+                node,
+                Host(Some(format!("pool-{node}").parse().expect("a name"))),
+            )
+        };
+        let voters = vec![BTreeSet::from([1, 2]), BTreeSet::from([2, 3])];
+        let joint = Membership::new(voters, BTreeMap::from([1, 2, 3, 9].map(host)));
+        let single = Membership::new_with_defaults(vec![BTreeSet::from([1])], []);
+        for (name, membership) in [
+            ("membership-joint", joint.expect("every voter has a host")),
+            ("membership-single", single),
+        ] {
+            let golden = unchanged(name, &encode_membership(&membership));
+            assert_eq!(decode_membership(&golden), Some(membership));
+        }
+    }
+
+    #[test]
+    fn a_newer_format_is_named() {
+        let newer = with_checksum(SHARD, vec![2, 0, 0]);
+        let unknown = |item| {
+            Some(InvalidValue::UnknownFormat {
+                item,
+                shard: SHARD,
+                found: 2,
+            })
+        };
+        assert_eq!(decode_vote(SHARD, &newer).err(), unknown("vote"));
+        assert_eq!(
+            decode_position("purged", SHARD, &newer).err(),
+            unknown("purged")
+        );
+        assert_eq!(
+            ShardSnapshot::decode(SHARD, &newer).err(),
+            unknown("snapshot")
         );
     }
 

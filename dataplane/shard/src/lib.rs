@@ -45,6 +45,9 @@ mod failure_test;
 #[cfg(test)]
 mod freshness_test;
 #[cfg(test)]
+#[path = "../../store/tests/golden_file.rs"]
+mod golden_file;
+#[cfg(test)]
 mod handle_test;
 #[cfg(test)]
 mod leader_transfer_test;

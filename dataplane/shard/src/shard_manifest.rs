@@ -5,6 +5,9 @@
 //! shards in its manifest, and creates a log only when the operator, which knows that the shard is new, requests it.
 //!
 //! **Invariant:** a shard is in the manifest before its log accepts a record.
+//!
+//! An entry is a message `anabranch.shard.v1.Shard`. One that cannot be decoded stops the start: without it, the pod would report
+//! its log as missing.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -32,24 +35,26 @@ impl ShardManifest {
     pub async fn open(store: Arc<dyn Store>, new_disk: u128) -> Result<Self, StoreError> {
         let disk = disk_uid(&*store, new_disk).await?;
         let mut shards = HashMap::new();
+        let mut failure = None;
         let range = CatalogKey::everything();
         store.scan(
             Family::Catalog,
             &range,
             Order::Forward,
-            &mut |key: &[u8], bytes: Bytes| {
-                let uid = match CatalogKey::decode(key) {
-                    Ok(CatalogKey::Installation(name)) => {
-                        name.strip_prefix(SHARD_KEY_PREFIX).map(str::parse)
-                    }
-                    _ => None,
-                };
-                if let (Some(Ok(uid)), Ok(shard)) = (uid, pb::Shard::decode(bytes)) {
-                    shards.insert(uid, shard);
+            &mut |key: &[u8], bytes: Bytes| match decode_entry(key, bytes) {
+                Ok(entry) => {
+                    shards.extend(entry);
+                    ControlFlow::Continue(())
                 }
-                ControlFlow::Continue(())
+                Err(error) => {
+                    failure = Some(error);
+                    ControlFlow::Break(())
+                }
             },
         )?;
+        if let Some(error) = failure {
+            return Err(error);
+        }
         Ok(Self {
             store,
             disk,
@@ -107,11 +112,38 @@ fn key(uid: ShardUid) -> Vec<u8> {
     CatalogKey::Installation(format!("{SHARD_KEY_PREFIX}{uid}")).encode()
 }
 
+/// `None` if `key` is not that of a shard in the manifest.
+fn decode_entry(key: &[u8], bytes: Bytes) -> Result<Option<(ShardUid, pb::Shard)>, StoreError> {
+    let Ok(CatalogKey::Installation(name)) = CatalogKey::decode(key) else {
+        return Ok(None);
+    };
+    let Some(uid) = name.strip_prefix(SHARD_KEY_PREFIX) else {
+        return Ok(None);
+    };
+    let uid = uid
+        .parse()
+        .map_err(|_| unknown(&name, "the key names no shard"))?;
+    let shard = pb::Shard::decode(bytes).map_err(|error| unknown(&name, &error.to_string()))?;
+    Ok(Some((uid, shard)))
+}
+
+fn unknown(name: &str, detail: &str) -> StoreError {
+    StoreError::UnknownFormat {
+        what: format!("the entry {name} of the shard manifest").into(),
+        detail: detail.into(),
+    }
+}
+
 async fn disk_uid(store: &dyn Store, new: u128) -> Result<u128, StoreError> {
     let key = CatalogKey::Installation(DISK_UID_KEY.to_owned()).encode();
-    let stored = store.get(Family::Catalog, &key)?;
-    if let Some(uid) = stored.and_then(|bytes| <[u8; 16]>::try_from(&*bytes).ok()) {
-        return Ok(u128::from_be_bytes(uid));
+    if let Some(stored) = store.get(Family::Catalog, &key)? {
+        let uid = <[u8; 16]>::try_from(&*stored).map(u128::from_be_bytes);
+        return uid.map_err(|_| {
+            unknown(
+                DISK_UID_KEY,
+                &format!("unexpected length of {} bytes", stored.len()),
+            )
+        });
     }
     let mut set = WriteSet::new();
     set.put_critical(Family::Catalog, key, new.to_be_bytes().to_vec());
@@ -124,6 +156,7 @@ mod tests {
     use anabranch_store::MemoryStore;
 
     use super::*;
+    use crate::golden_file::unchanged;
 
     fn shard(id: u32) -> pb::Shard {
         pb::Shard {
@@ -154,5 +187,71 @@ mod tests {
         assert_eq!(again.disk(), 9, "a disk keeps its identity");
         assert!(!again.has(one) && again.has(two));
         assert_eq!(again.all(), [shard(2)]);
+    }
+
+    const ENTRY: &str = "formed/00000000000000000000000000000001";
+
+    fn key_of(name: &str) -> Vec<u8> {
+        CatalogKey::Installation(name.to_owned()).encode()
+    }
+
+    async fn store_with(name: &str, value: &[u8]) -> Arc<dyn Store> {
+        let store = MemoryStore::new();
+        let mut set = WriteSet::new();
+        set.put_critical(Family::Catalog, key_of(name), value.to_vec());
+        commit(&store, set).await.expect("written");
+        Arc::new(store)
+    }
+
+    #[tokio::test]
+    async fn the_manifest_has_its_golden_bytes_and_ignores_new_fields() {
+        let uid = ShardUid::from_bits(1);
+        let replica = pb::Replica {
+            node: 9,
+            pod: "pool-0".to_owned(),
+        };
+        let shard = pb::Shard {
+            range_start: vec![0; 16].into(),
+            range_end: vec![255; 16].into(),
+            is_child: true,
+            initial_members: vec![replica],
+            is_joining: true,
+            ..shard(1)
+        };
+        let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
+        let manifest = ShardManifest::open(store.clone(), 9).await.expect("opened");
+        manifest.add(uid, shard.clone()).await.expect("added");
+        let stored = |name| {
+            store
+                .get(Family::Catalog, &key_of(name))
+                .expect("readable")
+                .expect("stored")
+        };
+        unchanged("manifest-disk", &stored("disk-uid"));
+        let golden = unchanged("manifest-shard", &stored(ENTRY));
+        // Field 100, a number.
+        for added in [&[][..], &[0xa0, 0x06, 1]] {
+            let store = store_with(ENTRY, &[&golden[..], added].concat()).await;
+            let manifest = ShardManifest::open(store, 9).await.expect("opened");
+            assert_eq!(manifest.get(uid).as_ref(), Some(&shard));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_entry_that_cannot_be_decoded_stops_the_start_and_is_kept() {
+        for (name, value) in [
+            (ENTRY, &[0xff][..]),
+            ("formed/x", &[]),
+            ("disk-uid", &[1; 17]),
+        ] {
+            let store = store_with(name, value).await;
+            let error = ShardManifest::open(store.clone(), 9)
+                .await
+                .err()
+                .expect("rejected");
+            assert!(error.to_string().contains(name), "{error}");
+            let kept = store.get(Family::Catalog, &key_of(name)).expect("readable");
+            assert_eq!(kept.as_deref(), Some(value));
+        }
     }
 }

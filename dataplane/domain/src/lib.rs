@@ -30,11 +30,13 @@
 //! | Which limits apply? | [`quota`], [`throttle`] |
 //! | Where does a reader continue, and what has expired? | [`iterator`], [`retention`] |
 //! | Who may perform an action? | [`access`] |
+//! | Do all pods understand a stored kind or a message? | [`feature_level`] |
 //! | Which sequence number does a record get? | [`sequence_number`], [`shard_state`] |
 
 pub mod access;
 pub mod autoscale;
 pub mod catalog;
+pub mod feature_level;
 pub mod hash_key;
 mod high_watermark;
 pub mod ids;

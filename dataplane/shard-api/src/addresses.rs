@@ -15,6 +15,14 @@ pub enum PodAddresses {
 }
 
 impl PodAddresses {
+    /// Pods with a reported address.
+    pub(crate) fn pods(&self) -> Vec<PodName> {
+        match self {
+            Self::Known(known) => known.pods(),
+            Self::Listed(pods) => pods.iter().map(|(pod, _)| pod.clone()).collect(),
+        }
+    }
+
     /// Returns `None` if the pod has no address.
     pub fn url(&self, pod: &PodName) -> Option<String> {
         match self {

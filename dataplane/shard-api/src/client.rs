@@ -4,7 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
+use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{
@@ -108,6 +109,9 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
 
     /// The distribution of the shard's load over hash keys. `None` if it had no writes lately.
     async fn load_sketch(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch>;
+
+    /// Asks every shard pod of the cluster for its feature level. Empty on a single server.
+    async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels;
 
     /// The limits that this process enforces. `None` if a shard pod does.
     fn limits(&self, _shard: &Shard) -> Option<ShardLimits> {

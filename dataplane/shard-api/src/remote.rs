@@ -23,7 +23,7 @@ pub(crate) type Client = ShardServiceClient<Channel>;
 
 /// Implements [`ShardClient`] and [`ShardLogs`](crate::ShardLogs) for shards on shard pods.
 pub struct RemoteShards {
-    addresses: PodAddresses,
+    pub(crate) addresses: PodAddresses,
     pub(crate) keys: Arc<KeyRing>,
     connector: Arc<dyn Connector>,
     clients: Mutex<HashMap<PodName, Connection>>,

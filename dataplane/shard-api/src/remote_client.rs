@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
+use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{
     HighWatermark, LoadPeriod, PodName, Resolution, ShardUid, StreamName, Timestamp,
@@ -462,6 +463,10 @@ impl ShardClient for RemoteShards {
         since: Timestamp,
     ) -> HashMap<ShardUid, Vec<LoadPeriod>> {
         self.history_of(shards, resolution, since).await
+    }
+
+    async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels {
+        self.pod_levels(catalog).await
     }
 
     async fn load_sketch(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch> {

@@ -213,14 +213,18 @@ impl RemoteShards {
         Ok(disks)
     }
 
-    /// Returns the state of a pod's disk.
-    pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
+    pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
         let mut client = self.client(pod).map_err(|status| describe(&status))?;
         let response = timeout(DESCRIBE_TIMEOUT, client.describe(pb::DescribeRequest {})).await;
         let response = response
             .map_err(|_| format!("no response within {DESCRIBE_TIMEOUT:?}"))?
             .map_err(|status| describe(&status))?;
-        let response = response.into_inner();
+        Ok(response.into_inner())
+    }
+
+    /// Returns the state of a pod's disk.
+    pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
+        let response = self.describe_pod(pod).await?;
         let shards = response
             .shards
             .iter()

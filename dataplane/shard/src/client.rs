@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
+use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{HighWatermark, LoadPeriod, Resolution, ShardUid, Timestamp};
@@ -113,6 +114,10 @@ impl ShardClient for ServedShards {
         histories
             .filter(|(_, periods)| !periods.is_empty())
             .collect()
+    }
+
+    async fn feature_levels(&self, _: &Snapshot) -> PodLevels {
+        PodLevels::new()
     }
 
     async fn load_sketch(&self, shard: &Shard, _: Timestamp) -> Option<LoadSketch> {

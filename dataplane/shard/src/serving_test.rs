@@ -7,6 +7,7 @@ use std::time::Duration;
 use anabranch_domain::catalog::{
     Account, Change, CreateStream, Shard, Snapshot, Stream, StreamMode,
 };
+use anabranch_domain::feature_level::{FeatureLevel, PodLevels};
 use anabranch_domain::quota::Limits;
 use anabranch_domain::shard_state::AppendToken;
 use anabranch_domain::{
@@ -562,4 +563,32 @@ async fn a_child_exists_once_a_majority_of_its_replicas_does() {
         .create(target)
         .await
         .expect("creation is idempotent");
+}
+
+#[tokio::test]
+async fn pods_with_an_address_or_a_replica_are_asked_for_their_feature_level() {
+    let cluster = cluster_of(2, Limits::unlimited()).await;
+    let pod = |name: &str| name.parse::<PodName>().expect("a pod's name");
+    let mut stream = stream();
+    let on_a_lost_pod = Shard {
+        replicas: vec![pod("pool-7")],
+        ..Shard::clone(&cluster.shard(0))
+    };
+    stream
+        .shards
+        .insert(on_a_lost_pod.id, Arc::new(on_a_lost_pod));
+    let account = Account::new(
+        "000000000000".parse().expect("an account"),
+        "us-east-1".parse().expect("a region"),
+    );
+    let mut catalog = Snapshot::new(account, Limits::unlimited());
+    catalog
+        .streams
+        .insert(stream.name.clone(), Arc::new(stream));
+    let expected = PodLevels::from([
+        (pod("pool-0"), Some(FeatureLevel::CURRENT)),
+        (pod("pool-1"), Some(FeatureLevel::CURRENT)),
+        (pod("pool-7"), None),
+    ]);
+    assert_eq!(cluster.shards.feature_levels(&catalog).await, expected);
 }

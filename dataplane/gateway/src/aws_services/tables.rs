@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anabranch_domain::access::{Caller, EVERY_RESOURCE};
 use anabranch_domain::catalog::{Account, CreateStream, Snapshot, Stream, StreamMode};
+use anabranch_domain::feature_level::{self, FeatureLevel};
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_domain::{ShardUid, StreamName, StreamUid};
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
@@ -122,7 +123,7 @@ pub async fn send(services: &Services, request: StateRequest) -> Result<StateRes
     }
 }
 
-/// The stream that replicates the tables. Creates it if it does not exist.
+/// The stream that replicates the tables. Creates it if it does not exist, once all shard pods understand it.
 async fn stream(
     services: &Services,
     deadline: Instant,
@@ -137,11 +138,21 @@ async fn stream(
         if let Some(stream) = serving(&snapshot) {
             return Ok(stream);
         }
+        let mut level = Ok(());
         if !snapshot.streams.contains_key(TABLES_STREAM) && services.catalog.is_current() {
-            create(services).await;
+            let pods = services.shards.feature_levels(&snapshot).await;
+            level = feature_level::require(FeatureLevel::REPLICATED_STATE, &pods);
+            if level.is_ok() {
+                create(services).await;
+            }
         }
         if Instant::now() >= deadline {
-            return Err(unavailable("their stream is still being created"));
+            return Err(match level {
+                Ok(()) => unavailable("their stream is still being created"),
+                Err(reason) => {
+                    unavailable(&format!("their stream cannot be created yet: {reason}"))
+                }
+            });
         }
         let next_attempt = deadline.min(Instant::now() + CREATE_INTERVAL);
         // A change of the catalog may be the creation.
@@ -175,4 +186,58 @@ async fn create(services: &Services) {
 
 fn unavailable(text: &str) -> StateError {
     StateError::Unavailable(text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use anabranch_catalog::LocalCatalog;
+    use anabranch_domain::quota::Limits;
+    use anabranch_process::{SystemClock, SystemEntropy};
+    use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards};
+    use anabranch_store::MemoryStore;
+    use anabranch_wire::opaque_token::TokenKey;
+
+    use super::*;
+    use crate::{CallRates, Metrics, Subscriptions};
+
+    #[tokio::test(start_paused = true)]
+    async fn the_stream_is_not_created_while_the_level_of_a_pod_is_unknown() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("bound");
+        let address = silent.local_addr().expect("bound").to_string();
+        let pods = PodAddresses::Listed(vec![("pool-0".parse().expect("a name"), address)]);
+        let shards = Arc::new(RemoteShards::new(pods, KeyFile::none().ring()));
+        let account = Account::new(
+            "000000000000".parse().expect("an account"),
+            "us-east-1".parse().expect("a region"),
+        );
+        let (store, clock) = (Arc::new(MemoryStore::new()), Arc::new(SystemClock));
+        let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
+        let services = Services {
+            catalog: Arc::new(catalog.expect("opened")),
+            subscriptions: Subscriptions::new(1),
+            token_key: TokenKey::new(&[7; TokenKey::LEN]),
+            keys: Arc::new(KeyFile::none()),
+            clock,
+            entropy: Arc::new(SystemEntropy::new()),
+            metrics: Metrics::register(&prometheus::Registry::new()).expect("registered"),
+            states: shards.clone(),
+            shards,
+            lags: anabranch_consumers::LagCache::default(),
+            offers_tables: true,
+            calls: CallRates::unlimited(),
+            put_time_limit: TIME_LIMIT,
+        };
+        let error = stream(&services, Instant::now() + TIME_LIMIT)
+            .await
+            .expect_err("not created");
+        assert!(
+            error
+                .to_string()
+                .contains("pod pool-0 did not report its feature level"),
+            "{error}"
+        );
+        assert!(services.snapshot().streams.is_empty());
+    }
 }

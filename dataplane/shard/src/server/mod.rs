@@ -10,6 +10,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::{Bootstrap, ReplicaId, Resolution, ShardId, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use anabranch_shard_api::proto::read_response;
@@ -541,6 +542,7 @@ impl ShardService for ShardServer {
             disk_used_bytes: usage.disk_bytes,
             disk_free_bytes: usage.free_bytes,
             is_storage_low: usage.reserve == Reserve::Low,
+            feature_level: FeatureLevel::CURRENT.0,
         }))
     }
 }

@@ -1,0 +1,98 @@
+//! Decides whether a stored kind or a message may be used while releases run side by side.
+//!
+//! Each shard pod reports the level of its release. A feature may be used when every pod has reported at least its level.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::PodName;
+
+/// What a release understands. A release understands everything of the levels below its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeatureLevel(pub u32);
+
+impl FeatureLevel {
+    /// The level of a release that reports none.
+    pub const BASE: Self = Self(0);
+    /// The level of this release.
+    pub const CURRENT: Self = Self(1);
+    /// Internal streams, their state records and the call `Execute`. A pod without them would trim the state as if its records
+    /// had expired.
+    pub const REPLICATED_STATE: Self = Self(1);
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The level of each shard pod of a cluster. `None` if the pod did not answer.
+pub type PodLevels = BTreeMap<PodName, Option<FeatureLevel>>;
+
+/// Why a feature may not be used yet.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LevelNotReached {
+    #[error("pod {pod} has feature level {level}, and {needed} is needed: finish the upgrade")]
+    OlderPod {
+        pod: PodName,
+        level: FeatureLevel,
+        needed: FeatureLevel,
+    },
+    #[error("pod {pod} did not report its feature level: wait until it runs")]
+    Unknown { pod: PodName },
+}
+
+/// Succeeds if the level of the cluster, the minimum of `pods`, is known and at least `needed`.
+pub fn require(needed: FeatureLevel, pods: &PodLevels) -> Result<(), LevelNotReached> {
+    // `None` is less than every level.
+    match pods.iter().min_by_key(|(_, level)| **level) {
+        Some((pod, None)) => Err(LevelNotReached::Unknown { pod: pod.clone() }),
+        Some((pod, &Some(level))) if level < needed => Err(LevelNotReached::OlderPod {
+            pod: pod.clone(),
+            level,
+            needed,
+        }),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pod(ordinal: usize) -> PodName {
+        format!("pool-{ordinal}").parse().expect("a pod's name")
+    }
+
+    fn require_2(levels: &[Option<u32>]) -> Result<(), LevelNotReached> {
+        let pods = levels.iter().enumerate();
+        let pods = pods.map(|(ordinal, level)| (pod(ordinal), level.map(FeatureLevel)));
+        require(FeatureLevel(2), &pods.collect())
+    }
+
+    #[test]
+    fn the_oldest_pod_decides() {
+        assert_eq!(require_2(&[Some(2), Some(3)]), Ok(()));
+        let older = LevelNotReached::OlderPod {
+            pod: pod(1),
+            level: FeatureLevel::BASE,
+            needed: FeatureLevel(2),
+        };
+        assert_eq!(require_2(&[Some(3), Some(0), Some(1)]), Err(older));
+    }
+
+    #[test]
+    fn the_level_is_unknown_while_a_pod_does_not_answer() {
+        assert_eq!(
+            require_2(&[Some(2), None, Some(2)]),
+            Err(LevelNotReached::Unknown { pod: pod(1) })
+        );
+    }
+
+    /// A single server, or a cluster before its first stream.
+    #[test]
+    fn without_shard_pods_every_feature_may_be_used() {
+        assert_eq!(require_2(&[]), Ok(()));
+    }
+}

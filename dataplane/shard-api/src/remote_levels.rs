@@ -1,0 +1,31 @@
+//! Asks the shard pods for their feature levels.
+
+use std::collections::BTreeSet;
+
+use anabranch_domain::PodName;
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::feature_level::{FeatureLevel, PodLevels};
+use futures_util::future::join_all;
+use tracing::debug;
+
+use crate::remote::RemoteShards;
+
+impl RemoteShards {
+    /// Asks all pods that have an address or a replica. Nothing is cached, because a rollback lowers the level of a pod.
+    pub(crate) async fn pod_levels(&self, catalog: &Snapshot) -> PodLevels {
+        let shards = catalog.streams.values().flat_map(|it| it.shards.values());
+        let assigned = shards.flat_map(|shard| shard.replicas.iter().cloned());
+        let pods: BTreeSet<PodName> = assigned.chain(self.addresses.pods()).collect();
+        let levels = pods.into_iter().map(|pod| async move {
+            let level = match self.describe_pod(&pod).await {
+                Ok(response) => Some(FeatureLevel(response.feature_level)),
+                Err(failure) => {
+                    debug!(%pod, failure, "pod reports no feature level");
+                    None
+                }
+            };
+            (pod, level)
+        });
+        join_all(levels).await.into_iter().collect()
+    }
+}

@@ -11,6 +11,7 @@
 #![allow(clippy::doc_markdown)]
 
 mod batch;
+mod bench;
 mod check;
 mod completions;
 mod config_file;
@@ -89,6 +90,7 @@ enum Command {
     Consumers(consumers::ConsumersArgs),
     Pipe(Box<pipe::PipeArgs>),
     Reshard(reshard::ReshardArgs),
+    Bench(bench::BenchArgs),
     Check(check::CheckArgs),
     Completions(completions::CompletionsArgs),
 }
@@ -96,7 +98,8 @@ enum Command {
 /// Runs the command of the process arguments and returns its exit code.
 pub fn main() -> ExitCode {
     completions::answer_shell(Cli::command);
-    let arguments: Vec<OsString> = std::env::args_os().collect();
+    let mut arguments: Vec<OsString> = std::env::args_os().collect();
+    bench::forward_help(&mut arguments);
     let outcome = if arguments.first().is_some_and(|it| kubectl::is_plugin(it)) {
         kubectl::run(&arguments[1..])
     } else {
@@ -134,6 +137,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Worker(args) => worker::run(*args),
         Command::Function(args) => worker::run_function(&args),
         Command::Completions(args) => completions::run(&args),
+        Command::Bench(args) => Err(bench::run(&args)),
         Command::Check(args) => check::run(&args),
         Command::Status(args) => block_on(status::run(args)),
         Command::Put(args) => block_on(put::run(args)),

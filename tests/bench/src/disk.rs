@@ -2,7 +2,6 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
-use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -11,8 +10,7 @@ use anabranch_client::command::{
     print_line,
 };
 use clap::Args;
-use rustix::fs::{Advice, fadvise, fdatasync};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::histogram::Histogram;
 use crate::payload::Payload;
@@ -54,9 +52,13 @@ struct Scratch {
 
 pub(crate) fn run(args: &DiskArgs) -> Result<Outcome, Failure> {
     let mut results = Vec::new();
+    let mut report = json!({ "workload": "disk" });
     for bytes in SYNCED_BYTES {
         for (blocks, is_new) in [("new", true), ("existing", false)] {
             let latencies = synced_writes(&args.dir, bytes, args.duration, is_new)?;
+            if is_new {
+                report[format!("fdatasync{}KibMs", bytes >> 10)] = quantiles(&latencies);
+            }
             let rate = rate(latencies.count() * bytes, args.duration);
             let name = format!("{} KiB over {blocks} blocks", bytes >> 10);
             results.push((name, latencies, rate));
@@ -64,12 +66,12 @@ pub(crate) fn run(args: &DiskArgs) -> Result<Outcome, Failure> {
     }
     let (write, read) = sequential(&args.dir, args.size)?;
     match args.output.output {
-        Output::Json => print_json(&json!({
-            "workload": "disk",
-            "synced": results.iter().map(as_json).collect::<Map<_, _>>(),
-            "writeMegabytesPerSecond": write,
-            "readMegabytesPerSecond": read,
-        }))?,
+        Output::Json => {
+            report["synced"] = Value::Object(results.iter().map(as_json).collect());
+            report["writeMegabytesPerSecond"] = write.into();
+            report["readMegabytesPerSecond"] = read.into();
+            print_json(&report)?;
+        }
         Output::Text => {
             let mut rows: Vec<Vec<String>> = Vec::new();
             for (name, latencies, rate) in &results {
@@ -91,6 +93,12 @@ pub(crate) fn run(args: &DiskArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
+/// The deprecated form of the latencies of appends. `synced` replaces it.
+fn quantiles(latencies: &Histogram) -> Value {
+    let at = |quantile| milliseconds(latencies.quantile(quantile));
+    json!({ "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "max": milliseconds(latencies.max()) })
+}
+
 fn as_json((name, latencies, rate): &(String, Histogram, f64)) -> (String, Value) {
     let at = |quantile| milliseconds(latencies.quantile(quantile));
     let figures = json!({ "megabytesPerSecond": rate, "p50Ms": at(0.5), "p99Ms": at(0.99) });
@@ -110,7 +118,7 @@ fn synced_writes(
         for _ in 0..FILE_BYTES / bytes {
             scratch.file.write_all(&data)?;
         }
-        fdatasync(&scratch.file)?;
+        scratch.file.sync_data()?;
         scratch.file.seek(SeekFrom::Start(0))?;
     }
     let mut latencies = Histogram::default();
@@ -120,12 +128,12 @@ fn synced_writes(
             scratch.file.seek(SeekFrom::Start(0))?;
             if is_new {
                 scratch.file.set_len(0)?;
-                fdatasync(&scratch.file)?;
+                scratch.file.sync_data()?;
             }
         }
         let started = Instant::now();
         scratch.file.write_all(&data)?;
-        fdatasync(&scratch.file)?;
+        scratch.file.sync_data()?;
         latencies.record(u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX));
     }
     Ok(latencies)
@@ -140,10 +148,11 @@ fn sequential(dir: &Path, size: u64) -> io::Result<(f64, f64)> {
     for _ in 0..chunks {
         scratch.file.write_all(&data)?;
     }
-    fdatasync(&scratch.file)?;
+    scratch.file.sync_data()?;
     let write = rate(chunks * CHUNK_BYTES, started.elapsed());
     // Drop the page cache, so that the reads come from the disk.
-    fadvise(&scratch.file, 0, None::<NonZeroU64>, Advice::DontNeed)?;
+    #[cfg(target_os = "linux")]
+    rustix::fs::fadvise(&scratch.file, 0, None, rustix::fs::Advice::DontNeed)?;
     scratch.file.seek(SeekFrom::Start(0))?;
     let mut buffer = vec![0; data.len()];
     let started = Instant::now();

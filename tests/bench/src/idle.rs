@@ -119,7 +119,7 @@ async fn write(kinesis: &Kinesis, stream: &str, shards: i32) -> Result<(), Failu
         let response: PutRecordsOutput = kinesis.call(Action::PutRecords, &input).await?;
         if let Some(failed) = response.failed_record_count.filter(|&failed| failed > 0) {
             return Err(Failure::Other(anyhow::anyhow!(
-                "{failed} shards of {stream} refused a record"
+                "{failed} shards of {stream} rejected a record"
             )));
         }
     }

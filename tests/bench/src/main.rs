@@ -43,7 +43,7 @@ use crate::request::Target;
 /// Each workload creates its own stream and deletes it at the end. A server that enforces the AWS limits reaches them
 /// first: to measure its capacity, start it with `anabranch standalone --no-limits`.
 #[derive(Debug, Parser)]
-#[command(version, after_long_help = EXAMPLES, max_term_width = 110)]
+#[command(version, propagate_version = true, after_long_help = EXAMPLES, max_term_width = 110)]
 struct Cli {
     #[command(subcommand)]
     workload: Workload,

@@ -13,6 +13,8 @@ use axum::routing::get;
 use hyper_util::service::TowerToHyperService;
 use prometheus::{Encoder, Registry, TextEncoder};
 
+use crate::deprecated_metrics::with_deprecated_names;
+
 /// Returns the reason if the node is not ready.
 pub(crate) type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
@@ -63,7 +65,7 @@ async fn metrics(State(admin): State<Admin>) -> Response {
     (admin.before_scrape)();
     let encoder = TextEncoder::new();
     let mut text = Vec::new();
-    match encoder.encode(&admin.registry.gather(), &mut text) {
+    match encoder.encode(&with_deprecated_names(admin.registry.gather()), &mut text) {
         Ok(()) => (
             [(header::CONTENT_TYPE, encoder.format_type().to_owned())],
             text,

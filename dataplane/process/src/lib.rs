@@ -5,6 +5,7 @@
 
 mod admin;
 mod clock;
+mod deprecated_metrics;
 mod entropy;
 mod latency_buckets;
 pub mod logging;

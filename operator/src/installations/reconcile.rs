@@ -24,8 +24,8 @@ pub struct InstallationMetrics {
 impl InstallationMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let installations = Opts::new(
-            "anabranch_operator_installations",
-            "Other namespaces whose installation names this operator, by state",
+            "anabranch_operator_other_installations",
+            "Other namespaces whose installation names this operator, by state: reconciled or refused",
         );
         let installations = IntGaugeVec::new(installations, &["state"])?;
         registry.register(Box::new(installations.clone()))?;

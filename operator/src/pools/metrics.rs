@@ -5,6 +5,10 @@ use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 use super::placement::MoveCause;
 use super::plan::Moves;
 
+/// The labels `pod_state` and `pod_is`, which is deprecated. Each series has both, so that no sum counts a replica twice.
+const LEAVING: [&str; 2] = ["leaving", "leaving"];
+const LOST: [&str; 2] = ["lost", "gone"];
+
 #[derive(Debug, Clone)]
 pub struct PoolMetrics {
     moves: IntCounterVec,
@@ -15,15 +19,15 @@ impl PoolMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let moves = Opts::new(
             "anabranch_operator_replica_moves_total",
-            "Shards that were assigned to other pods, by cause",
+            "Shards that were assigned to other pods, by cause: replace, drain, balance or leaders",
         );
         let displaced = Opts::new(
             "anabranch_operator_replicas_displaced",
-            "Replicas on pods that are being removed or are permanently lost",
+            "Replicas on pods that are being removed or are permanently lost. The label pod_is is deprecated: use pod_state",
         );
         let metrics = Self {
             moves: IntCounterVec::new(moves, &["cause"])?,
-            displaced: IntGaugeVec::new(displaced, &["pool", "pod_state"])?,
+            displaced: IntGaugeVec::new(displaced, &["pool", "pod_state", "pod_is"])?,
         };
         registry.register(Box::new(metrics.moves.clone()))?;
         registry.register(Box::new(metrics.displaced.clone()))?;
@@ -41,21 +45,23 @@ impl PoolMetrics {
             };
             self.moves.with_label_values(&[cause]).inc();
         }
-        for (pod_state, count) in [
-            ("leaving", moves.leaving_replicas),
-            ("lost", moves.lost_replicas),
+        for ([pod_state, pod_is], count) in [
+            (LEAVING, moves.leaving_replicas),
+            (LOST, moves.lost_replicas),
         ] {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
             self.displaced
-                .with_label_values(&[pool, pod_state])
+                .with_label_values(&[pool, pod_state, pod_is])
                 .set(count);
         }
     }
 
     /// Removes the series of a deleted pool.
     pub(super) fn remove_pool(&self, pool: &str) {
-        for pod_state in ["leaving", "lost"] {
-            let _ = self.displaced.remove_label_values(&[pool, pod_state]);
+        for [pod_state, pod_is] in [LEAVING, LOST] {
+            let _ = self
+                .displaced
+                .remove_label_values(&[pool, pod_state, pod_is]);
         }
     }
 }

@@ -74,9 +74,9 @@
 - {kind: DataStream, spec: {encryption: {keyId: ""}}, refused: "encryption.keyId must be the name of a key in the key file or Secret, with 1 to 2048 characters"}
 - {kind: DataStream, spec: {tags: {"aws:x": ""}}, refused: "tags must have at most 50 entries, keys of 1 to 128 characters that do not start with 'aws:', and values of at most 256 characters"}
 - {kind: DataStream, spec: {tags: {"": x}}, refused: "tags must have at most 50 entries, keys of 1 to 128 characters that do not start with 'aws:', and values of at most 256 characters"}
-- {kind: DataStream, spec: {podTemplate: {storage: {size: big}}}, refused: "storage.size must be a quantity of at least 1Gi: for example 20Gi"}
-- {kind: DataStream, spec: {podTemplate: {storage: {size: "0"}}}, refused: "storage.size must be a quantity of at least 1Gi: for example 20Gi"}
-- {kind: DataStream, spec: {podTemplate: {storage: {size: 1Mi}}}, refused: "storage.size must be a quantity of at least 1Gi: for example 20Gi"}
+- {kind: DataStream, spec: {podTemplate: {storage: {size: big}}}, refused: "storage.size must be a quantity greater than 0: for example 20Gi"}
+- {kind: DataStream, spec: {podTemplate: {storage: {size: "0"}}}, refused: "storage.size must be a quantity greater than 0: for example 20Gi"}
+- {kind: DataStream, spec: {podTemplate: {storage: {size: 1Mi}}}}
 - {kind: DataStream, spec: {podTemplate: {storage: {size: 1Gi}}}}
 - {kind: DataStream, spec: {podTemplate: {resources: {limits: {memory: lots}}}}, refused: "resources must be quantities: for example cpu 500m and memory 1Gi"}
 - {kind: DataStream, spec: {podTemplate: {resources: {requests: {cpu: some}}}}, refused: "resources must be quantities: for example cpu 500m and memory 1Gi"}
@@ -88,7 +88,7 @@
 - {kind: DataStream, spec: {autoscaling: {minShards: 1}}, refused: "spec.autoscaling.maxShards: Required value", by: schema}
 
 - {kind: ShardPool, spec: {}}
-- {kind: ShardPool, spec: {storage: {size: 1023Mi}}, refused: "storage.size must be a quantity of at least 1Gi: for example 20Gi"}
+- {kind: ShardPool, spec: {storage: {size: 1023Mi}}}
 - {kind: ShardPool, spec: {replicas: 0, shardsPerPod: 10, storage: {size: 5Gi}, topologySpread: Required, tolerations: [{key: disks, operator: Exists, effect: NoSchedule}]}}
 - {kind: ShardPool, spec: {replicas: 3, minReplicas: 1}, refused: "replicas cannot be combined with minReplicas or maxReplicas: remove replicas to let the number of pods follow the shards"}
 - {kind: ShardPool, spec: {replicas: 1001}, refused: "minReplicas and maxReplicas must be between 1 and 1000, and replicas between 0 and 1000"}

@@ -65,6 +65,14 @@ fn conditions_are_sorted_by_type() {
 }
 
 #[test]
+fn reasons_of_an_earlier_release_are_read_and_written_with_their_current_names() {
+    for (stored, current) in [("AsWished", "AsExpected"), ("NothingFound", "NotDetected")] {
+        let reason: Reason = serde_json::from_value(stored.into()).expect("readable");
+        assert_eq!(serde_json::to_value(reason).expect("writable"), current);
+    }
+}
+
+#[test]
 fn types_and_reasons_of_a_later_release_are_read_and_never_written() {
     let text = r#"{"type":"Warmed","status":"True","reason":"PreHeated","message":"",
         "lastTransitionTime":"2026-01-31T12:00:00Z"}"#;

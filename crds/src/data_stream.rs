@@ -332,7 +332,7 @@ pub struct Replication {
     #[serde(default = "Replication::default_factor")]
     #[x_kube(validation = Rule::new("self in [1, 3, 5]").message(refusal::REPLICATION_FACTOR))]
     pub factor: u32,
-    /// Which replicas `SubscribeToShard` (enhanced fan-out) reads from. `Leader`: the replica that takes the puts, so consumers
+    /// Which replicas `SubscribeToShard` (enhanced fan-out) reads from. `Leader`: the replica that accepts writes, so consumers
     /// receive a record as soon as it is acknowledged. `AnyReplica`: consumers are spread over all replicas, so read throughput
     /// grows with the number of replicas; records can arrive slightly later. Both deliver only records that a majority has
     /// stored. `GetRecords` always reads from the leader, where all callers share the shard's read limit.
@@ -343,7 +343,7 @@ pub struct Replication {
 /// Which replicas of a shard enhanced fan-out reads from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub enum ReadFrom {
-    /// The replica that takes the puts: consumers receive a record as soon as it is acknowledged.
+    /// The replica that accepts writes: consumers receive a record as soon as it is acknowledged.
     #[default]
     Leader,
     /// Consumers are spread over all replicas. Records can arrive slightly later, and `MillisBehindLatest` is relative to the

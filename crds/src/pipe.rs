@@ -61,7 +61,7 @@ pub struct PipeSpec {
     pub stream: String,
 
     /// Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
-    /// `2026-01-31T12:00:00Z`; or the sequence number of a record. A change moves the pipe to the new position.
+    /// `2026-01-31T12:00:00Z`; or the sequence number of a record. A change resets the pipe to the new position.
     #[serde(default = "PipeSpec::default_from")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = Rule::new(
@@ -71,12 +71,15 @@ pub struct PipeSpec {
     .message(refusal::PIPE_FROM))]
     pub from: String,
 
-    /// Whether the pipe is stopped. It keeps its position.
+    /// Whether the pipe is paused. It keeps its position.
     #[serde(default)]
     pub paused: bool,
 
     /// Patterns as in the event filters of AWS Lambda, such as `{data: {type: [card]}}`. The pipe sends a record if one of them
-    /// matches, and skips all others. Without patterns, it sends all records.
+    /// matches, and skips all others. Without patterns, it sends all records. Each field of a pattern has a list of values or
+    /// operators: `{prefix: a}`, `{suffix: a}`, `{equals-ignore-case: a}`, `{wildcard: "a*z"}`, `{exists: true}`,
+    /// `{numeric: [">", 0, "<=", 5]}` (also `=`, `<` and `>=`), `{cidr: 10.0.0.0/24}` and `{anything-but: [a, b]}`. `$or` takes a
+    /// list of alternative patterns. Records that the KPL has aggregated are filtered one by one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "any_objects")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
@@ -92,11 +95,12 @@ pub struct PipeSpec {
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10").message(refusal::PIPE_PARALLELISM))]
     pub parallelism: u32,
 
-    /// What happens if the target refuses records. While a target is unreachable, the pipe waits, whatever is set here.
+    /// Error handling for records that the target rejects. While a target is unreachable, the pipe waits, whatever is set here.
     #[serde(default)]
     pub retry: PipeRetry,
 
-    /// Where records go that `retry` gives up. Without it, they are skipped.
+    /// On-failure destination: the dead-letter stream for records that exceed the limits of `retry`. Without it, they are
+    /// discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<FailureDestination>,
 
@@ -128,11 +132,13 @@ impl PipeSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PipeBatch {
-    /// Maximum number of records. Defaults to 100 for a function, as in AWS, and to more for other targets.
+    /// Maximum number of records. Defaults to 100 for `function`, as in AWS, 500 for `stream`, no limit for `s3`, `iceberg` and
+    /// `redshift`, and 5000 for other targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::BATCH_RECORDS))]
     pub records: Option<u32>,
-    /// Maximum size of the records' data, such as `5Mi`. For files in S3, the size of a file before its compression.
+    /// Maximum size of the records' data, such as `5Mi`. For files in S3, the size of a file before its compression. Defaults to
+    /// `6Mi` for `function`, `64Mi` for `s3`, `iceberg` and `redshift`, and `4Mi` for other targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new(
@@ -141,8 +147,8 @@ pub struct PipeBatch {
     )
     .message(refusal::BATCH_SIZE))]
     pub size: Option<String>,
-    /// How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to no wait, and for files in S3 to
-    /// `5m`.
+    /// How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to `5m` for `s3`, `iceberg` and
+    /// `redshift`, and to no wait for other targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 8))]
     #[x_kube(validation = Rule::new(
@@ -152,16 +158,16 @@ pub struct PipeBatch {
     pub window: Option<String>,
 }
 
-/// What happens if the target refuses records.
+/// Error handling for records that the target rejects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PipeRetry {
-    /// How often a batch is sent again before the pipe gives it up. Defaults to no limit: the shard stops at a record that is
-    /// always refused, and the condition `Blocked` names it.
+    /// How often a batch is retried before it is dead-lettered or discarded. Defaults to no limit: a record that is always
+    /// rejected blocks its shard, and the condition `Blocked` names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 0 && self <= 10000").message(refusal::RETRY_ATTEMPTS))]
     pub attempts: Option<u32>,
-    /// Age at which the pipe gives up a record that is refused, such as `12h`. Defaults to no limit.
+    /// Age at which a rejected record is dead-lettered or discarded, such as `12h`. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 8))]
     #[x_kube(validation = Rule::new(
@@ -169,7 +175,7 @@ pub struct PipeRetry {
     )
     .message(refusal::RETRY_MAX_AGE))]
     pub max_age: Option<String>,
-    /// Whether the pipe halves a refused batch until it has found the record at fault. Halving does not use up `attempts`.
+    /// Whether the pipe bisects a rejected batch until it has found the record at fault. Bisecting does not use up `attempts`.
     #[serde(default = "PipeRetry::default_bisect")]
     pub bisect: bool,
 }
@@ -190,12 +196,12 @@ impl Default for PipeRetry {
     }
 }
 
-/// Where records go that the pipe gives up.
+/// The dead-letter stream of a pipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailureDestination {
-    /// Name of a stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the batch itself in
-    /// `payload`. `anabranch pipe replay` sends the batches again.
+    /// Name of the dead-letter stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the
+    /// batch itself in `payload`. `anabranch pipe replay` sends the batches again.
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
     pub stream: String,

@@ -136,7 +136,7 @@ pub struct ShardSpec {
     /// is closed.
     pub created: Time,
     /// Number of the last split or merge that changed the shard. It only increases, and requests with an older number are
-    /// refused.
+    /// rejected.
     #[serde(default)]
     #[x_kube(validation = Rule::new("self >= oldSelf").message(refusal::EPOCH_GROWS))]
     pub epoch: u64,

@@ -362,13 +362,13 @@ spec:
                       size:
                         default: 10Gi
                         description: |-
-                          Size of the volume, such as `20Gi`. At least `1Gi`. It can be increased if the storage class allows volume expansion, but
-                          not decreased.
+                          Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. It can be
+                          increased if the storage class allows volume expansion, but not decreased.
                         maxLength: 32
                         type: string
                         x-kubernetes-validations:
-                        - message: 'storage.size must be a quantity of at least 1Gi: for example 20Gi'
-                          rule: isQuantity(self) && quantity(self).compareTo(quantity('1Gi')) >= 0
+                        - message: 'storage.size must be a quantity greater than 0: for example 20Gi'
+                          rule: isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0
                         - message: 'storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream'
                           rule: '!isQuantity(self) || !isQuantity(oldSelf) || quantity(self).compareTo(quantity(oldSelf)) >= 0'
                       storageClassName:
@@ -461,7 +461,7 @@ spec:
                   readFrom:
                     default: Leader
                     description: |-
-                      Which replicas `SubscribeToShard` (enhanced fan-out) reads from. `Leader`: the replica that takes the puts, so consumers
+                      Which replicas `SubscribeToShard` (enhanced fan-out) reads from. `Leader`: the replica that accepts writes, so consumers
                       receive a record as soon as it is acknowledged. `AnyReplica`: consumers are spread over all replicas, so read throughput
                       grows with the number of replicas; records can arrive slightly later. Both deliver only records that a majority has
                       stored. `GetRecords` always reads from the leader, where all callers share the shard's read limit.
@@ -619,7 +619,7 @@ spec:
                     maxLength: 64
                     type: string
                   load:
-                    description: 'Write load, including refused records, as the number of shards that it would fill: for example `2.4`.'
+                    description: 'Write load, including throttled records, as the number of shards that it would fill: for example `2.4`.'
                     type: string
                   memory:
                     description: State of the autoscaler that survives a restart of the operator, as JSON. Internal format.
@@ -637,7 +637,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   throttled:
-                    description: 'Share of the write load that is refused: for example `3%`.'
+                    description: 'Share of the write load that is throttled: for example `3%`.'
                     type: string
                 type: object
               conditions:
@@ -712,7 +712,7 @@ spec:
                 type: string
               epoch:
                 default: 0
-                description: Number of the last split or merge that was started. It only increases, and requests with an older number are refused.
+                description: Number of the last split or merge that was started. It only increases, and requests with an older number are rejected.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -800,7 +800,7 @@ spec:
                     type: integer
                   open:
                     default: 0
-                    description: Shards that take puts.
+                    description: Shards that accept writes.
                     format: int64
                     minimum: 0.0
                     type: integer

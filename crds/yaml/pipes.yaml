@@ -42,7 +42,9 @@ spec:
                 description: How many records are sent together.
                 properties:
                   records:
-                    description: Maximum number of records. Defaults to 100 for a function, as in AWS, and to more for other targets.
+                    description: |-
+                      Maximum number of records. Defaults to 100 for `function`, as in AWS, 500 for `stream`, no limit for `s3`, `iceberg` and
+                      `redshift`, and 5000 for other targets.
                     format: int64
                     minimum: 0.0
                     type: integer
@@ -50,7 +52,9 @@ spec:
                     - message: batch.records must be between 1 and 10000
                       rule: self >= 1 && self <= 10000
                   size:
-                    description: Maximum size of the records' data, such as `5Mi`. For files in S3, the size of a file before its compression.
+                    description: |-
+                      Maximum size of the records' data, such as `5Mi`. For files in S3, the size of a file before its compression. Defaults to
+                      `6Mi` for `function`, `64Mi` for `s3`, `iceberg` and `redshift`, and `4Mi` for other targets.
                     maxLength: 16
                     type: string
                     x-kubernetes-validations:
@@ -58,8 +62,8 @@ spec:
                       rule: self.matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('512Mi')) <= 0
                   window:
                     description: |-
-                      How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to no wait, and for files in S3 to
-                      `5m`.
+                      How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to `5m` for `s3`, `iceberg` and
+                      `redshift`, and to no wait for other targets.
                     maxLength: 8
                     type: string
                     x-kubernetes-validations:
@@ -69,7 +73,10 @@ spec:
               filter:
                 description: |-
                   Patterns as in the event filters of AWS Lambda, such as `{data: {type: [card]}}`. The pipe sends a record if one of them
-                  matches, and skips all others. Without patterns, it sends all records.
+                  matches, and skips all others. Without patterns, it sends all records. Each field of a pattern has a list of values or
+                  operators: `{prefix: a}`, `{suffix: a}`, `{equals-ignore-case: a}`, `{wildcard: "a*z"}`, `{exists: true}`,
+                  `{numeric: [">", 0, "<=", 5]}` (also `=`, `<` and `>=`), `{cidr: 10.0.0.0/24}` and `{anything-but: [a, b]}`. `$or` takes a
+                  list of alternative patterns. Records that the KPL has aggregated are filtered one by one.
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -80,19 +87,21 @@ spec:
                 default: TrimHorizon
                 description: |-
                   Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
-                  `2026-01-31T12:00:00Z`; or the sequence number of a record. A change moves the pipe to the new position.
+                  `2026-01-31T12:00:00Z`; or the sequence number of a record. A change resets the pipe to the new position.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
                 - message: from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number
                   rule: self in ['TrimHorizon', 'Latest'] || self.matches('^[0-9]{21,60}$') || self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')
               onFailure:
-                description: Where records go that `retry` gives up. Without it, they are skipped.
+                description: |-
+                  On-failure destination: the dead-letter stream for records that exceed the limits of `retry`. Without it, they are
+                  discarded.
                 properties:
                   stream:
                     description: |-
-                      Name of a stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the batch itself in
-                      `payload`. `anabranch pipe replay` sends the batches again.
+                      Name of the dead-letter stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the
+                      batch itself in `payload`. `anabranch pipe replay` sends the batches again.
                     maxLength: 128
                     type: string
                     x-kubernetes-validations:
@@ -114,17 +123,17 @@ spec:
                   rule: self >= 1 && self <= 10
               paused:
                 default: false
-                description: Whether the pipe is stopped. It keeps its position.
+                description: Whether the pipe is paused. It keeps its position.
                 type: boolean
               retry:
                 default:
                   bisect: true
-                description: What happens if the target refuses records. While a target is unreachable, the pipe waits, whatever is set here.
+                description: Error handling for records that the target rejects. While a target is unreachable, the pipe waits, whatever is set here.
                 properties:
                   attempts:
                     description: |-
-                      How often a batch is sent again before the pipe gives it up. Defaults to no limit: the shard stops at a record that is
-                      always refused, and the condition `Blocked` names it.
+                      How often a batch is retried before it is dead-lettered or discarded. Defaults to no limit: a record that is always
+                      rejected blocks its shard, and the condition `Blocked` names it.
                     format: int64
                     minimum: 0.0
                     type: integer
@@ -133,10 +142,10 @@ spec:
                       rule: self >= 0 && self <= 10000
                   bisect:
                     default: true
-                    description: Whether the pipe halves a refused batch until it has found the record at fault. Halving does not use up `attempts`.
+                    description: Whether the pipe bisects a rejected batch until it has found the record at fault. Bisecting does not use up `attempts`.
                     type: boolean
                   maxAge:
-                    description: Age at which the pipe gives up a record that is refused, such as `12h`. Defaults to no limit.
+                    description: Age at which a rejected record is dead-lettered or discarded, such as `12h`. Defaults to no limit.
                     maxLength: 8
                     type: string
                     x-kubernetes-validations:
@@ -156,11 +165,11 @@ spec:
                 minProperties: 1
                 properties:
                   alertmanager:
-                    description: A Prometheus Alertmanager. Each record is an alert.
+                    description: A Prometheus Alertmanager. Each record is an alert. Delivery is at least once.
                     properties:
                       url:
                         description: |-
-                          Address of the Alertmanager, such as `http://alertmanager:9093`. Each record is a JSON object with `labels`, and optionally
+                          URL of the Alertmanager, such as `http://alertmanager:9093`. Each record is a JSON object with `labels`, and optionally
                           `annotations`, `startsAt`, `endsAt` and `generatorURL`.
                         maxLength: 2048
                         type: string
@@ -171,7 +180,7 @@ spec:
                     - url
                     type: object
                   function:
-                    description: A function for AWS Lambda, or a process that takes the same events over HTTP.
+                    description: A function for AWS Lambda, or a process that takes the same events over HTTP. Delivery is at least once.
                     properties:
                       args:
                         description: Replaces the command of the image. For images of AWS Lambda, this is the handler, such as `[app.handler]`.
@@ -281,7 +290,7 @@ spec:
                     - message: 'function.image is missing: in a cluster, the operator runs the function from its image'
                       rule: has(self.image)
                   http:
-                    description: An HTTP endpoint, in the request format of Amazon Data Firehose.
+                    description: An HTTP endpoint, in the request format of Amazon Data Firehose. Delivery is at least once.
                     properties:
                       accessKey:
                         description: The value of the header `X-Amz-Firehose-Access-Key`.
@@ -301,7 +310,7 @@ spec:
                         - name
                         type: object
                       url:
-                        description: Address of the endpoint.
+                        description: URL of the endpoint.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -314,7 +323,7 @@ spec:
                     description: A table of Apache Iceberg. Each record is written exactly once.
                     properties:
                       catalog:
-                        description: Address of the REST catalog, such as `http://catalog:8181`.
+                        description: URL of the REST catalog, such as `http://catalog:8181`.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -345,7 +354,7 @@ spec:
                     - table
                     type: object
                   opensearch:
-                    description: An index in OpenSearch or Elasticsearch. Each record is a document with its own ID, so it is there once.
+                    description: An index in OpenSearch or Elasticsearch. Each record is a document with its own ID, so it is indexed exactly once.
                     properties:
                       index:
                         description: Name of the index, alias or data stream.
@@ -370,7 +379,7 @@ spec:
                         - name
                         type: object
                       url:
-                        description: Address of the cluster, such as `https://opensearch:9200`.
+                        description: URL of the cluster, such as `https://opensearch:9200`.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -411,7 +420,7 @@ spec:
                         minLength: 1
                         type: string
                       url:
-                        description: 'Address of the database: `postgresql://user@host:5432/database`.'
+                        description: 'URL of the database: `postgresql://user@host:5432/database`.'
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -457,7 +466,7 @@ spec:
                             description: Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
                             type: string
                           endpoint:
-                            description: Address of the store. Defaults to that of AWS.
+                            description: URL of the store. Defaults to that of AWS.
                             maxLength: 2048
                             type: string
                             x-kubernetes-validations:
@@ -482,7 +491,7 @@ spec:
                         minLength: 1
                         type: string
                       url:
-                        description: 'Address of the database: `postgresql://user@host:5439/database`.'
+                        description: 'URL of the database: `postgresql://user@host:5439/database`.'
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -494,7 +503,7 @@ spec:
                     - url
                     type: object
                   s3:
-                    description: Files in Amazon S3 or another store with its API.
+                    description: Files in Amazon S3 or another store with its API. Each record is written exactly once.
                     properties:
                       bucket:
                         description: Name of the bucket.
@@ -515,7 +524,7 @@ spec:
                           type: string
                         description: |-
                           The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `double`,
-                          `string`, `date` and `timestamp`. Other fields are left out, and a record that does not fit is refused. Without it, the columns
+                          `string`, `date` and `timestamp`. Other fields are left out, and a record that does not fit is rejected. Without it, the columns
                           follow from the records of each file.
                         type: object
                       compression:
@@ -529,7 +538,7 @@ spec:
                         description: Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
                         type: string
                       endpoint:
-                        description: Address of the store. Defaults to that of AWS.
+                        description: URL of the store. Defaults to that of AWS.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -568,14 +577,14 @@ spec:
                     - message: 'columns requires format Parquet: set the format, or remove it'
                       rule: '!has(self.columns) || self.format == ''Parquet'''
                   stream:
-                    description: Another stream, here, on another server or on AWS.
+                    description: Another stream, here, on another server or on AWS. Delivery is at least once.
                     properties:
                       credentials:
                         description: Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Required with `endpoint`.
                         type: string
                       endpoint:
                         description: |-
-                          Address of the Kinesis API with the stream, such as `https://kinesis.eu-central-1.amazonaws.com`. Defaults to the server
+                          URL of the Kinesis API with the stream, such as `https://kinesis.eu-central-1.amazonaws.com`. Defaults to the server
                           of the pipe.
                         maxLength: 2048
                         type: string
@@ -721,7 +730,7 @@ spec:
             description: Observed state of the pipe.
             properties:
               conditions:
-                description: '`Ready`: all records are being processed. `Blocked`: the target refuses a record, and the pipe does not skip it.'
+                description: '`Ready`: all records are being processed. `Blocked`: the target rejects a record, and the pipe does not skip it.'
                 items:
                   description: One observed condition.
                   properties:
@@ -779,14 +788,14 @@ spec:
                 description: How long the oldest record that is not processed has been waiting, such as `3m`.
                 type: string
               lastError:
-                description: When the last error began, and its text. It stays here after the pipe has continued.
+                description: When the last error began, and its text. It stays here after the pipe has resumed.
                 type: string
               observedGeneration:
                 description: The generation of the spec that this status is based on.
                 format: int64
                 type: integer
               rate:
-                description: Records that the target has taken per second in the last minute, such as `1200/s`.
+                description: Records that the target has accepted per second in the last minute, such as `1200/s`.
                 type: string
               state:
                 description: What the pipe does, or what is wrong, in one sentence.

@@ -239,7 +239,7 @@ spec:
                 maxLength: 64
                 type: string
               message:
-                description: Human-readable explanation, for example why the reshard was refused.
+                description: Human-readable explanation, for example why the reshard was rejected.
                 type: string
               number:
                 description: Number of the reshard in the stream, assigned when it starts.
@@ -260,7 +260,7 @@ spec:
                 default: Pending
                 description: |-
                   `Pending`: not started, because another reshard of the stream is running. `Running`: splits and merges are in progress.
-                  `Done`: finished. `Failed`: refused, and `message` says why.
+                  `Done`: finished. `Failed`: rejected, and `message` says why.
                 enum:
                 - Pending
                 - Running
@@ -278,7 +278,7 @@ spec:
                         type: string
                       type: array
                     epoch:
-                      description: Number of the operation in the stream. Commands of an operation with an older number are refused.
+                      description: Number of the operation in the stream. Commands of an operation with an older number are rejected.
                       format: int64
                       minimum: 0.0
                       type: integer

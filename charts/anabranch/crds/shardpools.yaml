@@ -133,13 +133,13 @@ spec:
                   size:
                     default: 10Gi
                     description: |-
-                      Size of the volume, such as `20Gi`. At least `1Gi`. It can be increased if the storage class allows volume expansion, but
-                      not decreased.
+                      Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. It can be
+                      increased if the storage class allows volume expansion, but not decreased.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'storage.size must be a quantity of at least 1Gi: for example 20Gi'
-                      rule: isQuantity(self) && quantity(self).compareTo(quantity('1Gi')) >= 0
+                    - message: 'storage.size must be a quantity greater than 0: for example 20Gi'
+                      rule: isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0
                     - message: 'storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream'
                       rule: '!isQuantity(self) || !isQuantity(oldSelf) || quantity(self).compareTo(quantity(oldSelf)) >= 0'
                   storageClassName:

@@ -75,7 +75,7 @@ spec:
                 default: 0
                 description: |-
                   Number of the last split or merge that changed the shard. It only increases, and requests with an older number are
-                  refused.
+                  rejected.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -201,7 +201,7 @@ spec:
             description: Observed state of the shard.
             properties:
               closedAt:
-                description: When the shard was closed. From then on, its children take the puts.
+                description: When the shard was closed. From then on, its children accept the writes.
                 format: date-time
                 maxLength: 64
                 type: string
@@ -278,14 +278,14 @@ spec:
                 format: int64
                 type: integer
               openedAt:
-                description: When the shard started to take puts.
+                description: When the shard started to accept writes.
                 format: date-time
                 maxLength: 64
                 type: string
               phase:
                 default: Creating
                 description: |-
-                  Lifecycle phase. `Creating`: the replicas are being created. `Open`: the shard takes puts. `Sealing`: the shard is being
+                  Lifecycle phase. `Creating`: the replicas are being created. `Open`: the shard accepts writes. `Sealing`: the shard is being
                   closed and its children created. `Closed`: the shard can be read until its last record expires. `Expired`: all records
                   have expired and the shard is about to be deleted.
                 enum:

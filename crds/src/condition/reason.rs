@@ -9,8 +9,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Reason {
     /// The observed state matches the spec.
+    #[serde(alias = "AsWished")]
     AsExpected,
     /// The problem or activity that the condition reports is not present.
+    #[serde(alias = "NothingFound")]
     NotDetected,
     /// The spec breaks a rule, or combines settings that exclude each other.
     InvalidSpec,

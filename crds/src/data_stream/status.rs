@@ -58,7 +58,7 @@ pub struct DataStreamStatus {
     /// Number of the next reshard.
     #[serde(default)]
     pub next_reshard: u64,
-    /// Number of the last split or merge that was started. It only increases, and requests with an older number are refused.
+    /// Number of the last split or merge that was started. It only increases, and requests with an older number are rejected.
     #[serde(default)]
     pub epoch: u64,
     /// Recent uses of API actions that have a daily limit.
@@ -86,10 +86,10 @@ pub struct AutoscalingStatus {
     /// Number of open shards that the load requires, before any limit is applied.
     #[serde(default)]
     pub recommended_shards: u32,
-    /// Write load, including refused records, as the number of shards that it would fill: for example `2.4`.
+    /// Write load, including throttled records, as the number of shards that it would fill: for example `2.4`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<String>,
-    /// Share of the write load that is refused: for example `3%`.
+    /// Share of the write load that is throttled: for example `3%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throttled: Option<String>,
     /// The last decision and the measurements behind it. With `dryRun`, the decision was not carried out.
@@ -128,7 +128,7 @@ pub enum StreamPhase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamCounts {
-    /// Shards that take puts.
+    /// Shards that accept writes.
     #[serde(default)]
     pub open: u32,
     /// Shards that were split or merged and still have records within the retention.

@@ -18,16 +18,16 @@ pub struct PipeStatus {
     /// How long the oldest record that is not processed has been waiting, such as `3m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<String>,
-    /// Records that the target has taken per second in the last minute, such as `1200/s`.
+    /// Records that the target has accepted per second in the last minute, such as `1200/s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
-    /// When the last error began, and its text. It stays here after the pipe has continued.
+    /// When the last error began, and its text. It stays here after the pipe has resumed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// Number of pods that the function needs for the current load, within `to.function.scale`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function_replicas: Option<u32>,
-    /// `Ready`: all records are being processed. `Blocked`: the target refuses a record, and the pipe does not skip it.
+    /// `Ready`: all records are being processed. `Blocked`: the target rejects a record, and the pipe does not skip it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     #[schemars(length(max = 32))]

@@ -15,25 +15,25 @@ use crate::refusal;
 // Not a rule, because `function` is a reserved word in CEL.
 #[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
 pub struct PipeTarget {
-    /// A function for AWS Lambda, or a process that takes the same events over HTTP.
+    /// A function for AWS Lambda, or a process that takes the same events over HTTP. Delivery is at least once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<FunctionTarget>,
-    /// An HTTP endpoint, in the request format of Amazon Data Firehose.
+    /// An HTTP endpoint, in the request format of Amazon Data Firehose. Delivery is at least once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpTarget>,
-    /// A Prometheus Alertmanager. Each record is an alert.
+    /// A Prometheus Alertmanager. Each record is an alert. Delivery is at least once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alertmanager: Option<AlertmanagerTarget>,
-    /// Another stream, here, on another server or on AWS.
+    /// Another stream, here, on another server or on AWS. Delivery is at least once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<StreamTarget>,
-    /// Files in Amazon S3 or another store with its API.
+    /// Files in Amazon S3 or another store with its API. Each record is written exactly once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Target>,
     /// A table in PostgreSQL. Each record is written exactly once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub postgresql: Option<PostgresTarget>,
-    /// An index in OpenSearch or Elasticsearch. Each record is a document with its own ID, so it is there once.
+    /// An index in OpenSearch or Elasticsearch. Each record is a document with its own ID, so it is indexed exactly once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub opensearch: Option<OpenSearchTarget>,
     /// A table of Apache Iceberg. Each record is written exactly once.
@@ -48,7 +48,7 @@ pub struct PipeTarget {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpTarget {
-    /// Address of the endpoint.
+    /// URL of the endpoint.
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
     pub url: String,
@@ -61,7 +61,7 @@ pub struct HttpTarget {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AlertmanagerTarget {
-    /// Address of the Alertmanager, such as `http://alertmanager:9093`. Each record is a JSON object with `labels`, and optionally
+    /// URL of the Alertmanager, such as `http://alertmanager:9093`. Each record is a JSON object with `labels`, and optionally
     /// `annotations`, `startsAt`, `endsAt` and `generatorURL`.
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
@@ -76,7 +76,7 @@ pub struct StreamTarget {
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
     pub name: String,
-    /// Address of the Kinesis API with the stream, such as `https://kinesis.eu-central-1.amazonaws.com`. Defaults to the server
+    /// URL of the Kinesis API with the stream, such as `https://kinesis.eu-central-1.amazonaws.com`. Defaults to the server
     /// of the pipe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048))]
@@ -102,7 +102,7 @@ pub struct S3Target {
     #[serde(default)]
     pub format: FileFormat,
     /// The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `double`,
-    /// `string`, `date` and `timestamp`. Other fields are left out, and a record that does not fit is refused. Without it, the columns
+    /// `string`, `date` and `timestamp`. Other fields are left out, and a record that does not fit is rejected. Without it, the columns
     /// follow from the records of each file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub columns: BTreeMap<String, ColumnType>,
@@ -121,7 +121,7 @@ pub struct S3Target {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct IcebergTarget {
-    /// Address of the REST catalog, such as `http://catalog:8181`.
+    /// URL of the REST catalog, such as `http://catalog:8181`.
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
     pub catalog: String,
@@ -143,7 +143,7 @@ pub struct IcebergTarget {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RedshiftTarget {
-    /// Address of the database: `postgresql://user@host:5439/database`.
+    /// URL of the database: `postgresql://user@host:5439/database`.
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^postgres(ql)?://.+')").message(refusal::POSTGRES_URL))]
     pub url: String,
@@ -172,7 +172,7 @@ pub struct S3Location {
     /// Start of the names of all files, such as `clicks/`.
     #[serde(default)]
     pub prefix: String,
-    /// Address of the store. Defaults to that of AWS.
+    /// URL of the store. Defaults to that of AWS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
@@ -230,7 +230,7 @@ pub enum Compression {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PostgresTarget {
-    /// Address of the database: `postgresql://user@host:5432/database`.
+    /// URL of the database: `postgresql://user@host:5432/database`.
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^postgres(ql)?://.+')").message(refusal::POSTGRES_URL))]
     pub url: String,
@@ -247,7 +247,7 @@ pub struct PostgresTarget {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OpenSearchTarget {
-    /// Address of the cluster, such as `https://opensearch:9200`.
+    /// URL of the cluster, such as `https://opensearch:9200`.
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
     pub url: String,

@@ -20,7 +20,7 @@ pub struct ReshardStatus {
     #[schemars(length(max = 32))]
     pub conditions: Vec<Condition>,
     /// `Pending`: not started, because another reshard of the stream is running. `Running`: splits and merges are in progress.
-    /// `Done`: finished. `Failed`: refused, and `message` says why.
+    /// `Done`: finished. `Failed`: rejected, and `message` says why.
     #[serde(default)]
     pub phase: ReshardPhase,
     /// Number of the reshard in the stream, assigned when it starts.
@@ -43,7 +43,7 @@ pub struct ReshardStatus {
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     #[schemars(length(max = 64))]
     pub running: Vec<RunningOperation>,
-    /// Human-readable explanation, for example why the reshard was refused.
+    /// Human-readable explanation, for example why the reshard was rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -66,7 +66,7 @@ pub enum ReshardPhase {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RunningOperation {
-    /// Number of the operation in the stream. Commands of an operation with an older number are refused.
+    /// Number of the operation in the stream. Commands of an operation with an older number are rejected.
     pub epoch: u64,
     /// IDs of the shards that are being closed, in the order of their hash keys.
     pub parents: Vec<String>,

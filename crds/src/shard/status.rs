@@ -19,7 +19,7 @@ pub struct ShardStatus {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     #[schemars(length(max = 32))]
     pub conditions: Vec<Condition>,
-    /// Lifecycle phase. `Creating`: the replicas are being created. `Open`: the shard takes puts. `Sealing`: the shard is being
+    /// Lifecycle phase. `Creating`: the replicas are being created. `Open`: the shard accepts writes. `Sealing`: the shard is being
     /// closed and its children created. `Closed`: the shard can be read until its last record expires. `Expired`: all records
     /// have expired and the shard is about to be deleted.
     #[serde(default)]
@@ -27,10 +27,10 @@ pub struct ShardStatus {
     /// Share of all hash keys, such as `25%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<String>,
-    /// When the shard started to take puts.
+    /// When the shard started to accept writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub opened_at: Option<Time>,
-    /// When the shard was closed. From then on, its children take the puts.
+    /// When the shard was closed. From then on, its children accept the writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_at: Option<Time>,
     /// Sequence number after the last record of a closed shard.
@@ -58,14 +58,14 @@ pub struct ShardStatus {
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize, JsonSchema,
 )]
 pub enum ShardPhase {
-    /// The replicas are being created. The shard takes no puts yet.
+    /// The replicas are being created. The shard accepts no writes yet.
     #[default]
     Creating,
-    /// The shard takes puts.
+    /// The shard accepts writes.
     Open,
     /// The shard is being closed and its children created.
     Sealing,
-    /// The shard takes no puts. Its records can be read until they expire.
+    /// The shard accepts no writes. Its records can be read until they expire.
     Closed,
     /// All records have expired.
     Expired,

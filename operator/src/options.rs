@@ -35,7 +35,7 @@ impl Command {
 ///
 /// The Helm chart installs it. With several replicas, one holds the lease and works, and the others are on standby.
 ///
-/// `anabranch-operator apply-crds` installs or updates the custom resource definitions, and exits.
+/// `anabranch-operator apply-crds` installs or updates the CRDs, and exits.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "anabranch-operator", version, max_term_width = 110)]
 pub struct Options {

@@ -71,10 +71,10 @@ def test_a_stuck_pipe_is_found_and_freed(page, console, kinesis, refuser):
     expect(page.get_by_role("img", name="Healthy")).to_be_visible()
     k.eventually(lambda: b"9.90" in refuser.received, what="the record behind it")
 
-    page.get_by_role("button", name="Move").click()
+    page.get_by_role("button", name="Reset").click()
     dialog = page.get_by_role("dialog")
     dialog.get_by_label("with new records only").check()
-    dialog.get_by_role("button", name="Move").click()
+    dialog.get_by_role("button", name="Reset").click()
     expect(dialog).to_be_hidden()
 
 

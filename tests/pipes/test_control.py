@@ -58,7 +58,7 @@ def test_a_refused_record_is_skipped_by_command(kinesis, make_stream, server, st
     function = start_function(HANDLER, pipe.runtime_api)
     pipe.wait_for("ValueError: poison")
     eventually(lambda: "ValueError: poison" in anabranch(server, "status", stream), what="the problem in the status")
-    assert f"ERROR: Pipe {stream} is stuck at a record that its target refuses." in anabranch(server, "status")
+    assert f"ERROR: Pipe {stream} is blocked by a record that its target rejects." in anabranch(server, "status")
     anabranch(server, "pipe", "skip", stream)
     eventually(lambda: function.seen()[-1:] == ["k 2"], what="the record behind")
     eventually(lambda: "ERROR" not in anabranch(server, "status", stream), what="a healthy stream")

@@ -146,7 +146,7 @@ def test_a_record_that_blocks_its_shard_is_named_with_the_error(kinesis, make_st
     numbers = put(kinesis, stream, "1", "poison", "2")
     pipe = start_pipe(None, stream)
     function = start_function(HANDLER, pipe.runtime_api)
-    pipe.wait_for(f"shardId-000000000000 is stuck at record {numbers[1]} since ")
+    pipe.wait_for(f"shardId-000000000000 is blocked at record {numbers[1]} since ")
     pipe.wait_for("ValueError: poison")
     assert "k 2" not in function.seen()
 

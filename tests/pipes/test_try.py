@@ -29,7 +29,7 @@ def test_each_record_is_explained_and_nothing_is_written(server, kinesis, make_s
     results = [line.strip() for line in tried.stdout.splitlines() if line.startswith("    ")]
     assert results == [
         'would insert it into "orders" (id)',
-        'refused: invalid input syntax for type integer: "one"',
+        'rejected: invalid input syntax for type integer: "one"',
         "skipped: no pattern of the filter matches",
     ]
     assert tried.returncode == 3, tried.stderr

@@ -18,7 +18,7 @@ impl ConnectionMetrics {
         let connections = IntCounterVec::new(
             Opts::new(
                 "anabranch_shard_connections_total",
-                "Connections that gateways, the operator and other shard pods made, by how: plain, tls, or refused",
+                "Connections from gateways, the operator and other shard pods: plain, tls, or refused (the TLS handshake failed)",
             ),
             &["how"],
         )?;

@@ -163,7 +163,7 @@ impl PipeReport {
             let record = trouble.record.as_deref().unwrap_or_default();
             let since = rfc3339(trouble.since);
             format!(
-                "{shard} is stuck at record {record} since {since}: {}",
+                "{shard} is blocked at record {record} since {since}: {}",
                 trouble.error
             )
         });

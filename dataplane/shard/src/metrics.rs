@@ -191,11 +191,11 @@ impl Families {
             )?,
             refused_bytes: counter(
                 "anabranch_shard_write_throttled_bytes_total",
-                "Bytes refused by the shard's write limit",
+                "Bytes throttled by the shard's write limit",
             )?,
             refused_records: counter(
                 "anabranch_shard_write_throttled_records_total",
-                "Records refused by the shard's write limit (CloudWatch: WriteProvisionedThroughputExceeded)",
+                "Records throttled by the shard's write limit (CloudWatch: WriteProvisionedThroughputExceeded)",
             )?,
             outgoing_bytes: counter(
                 "anabranch_shard_outgoing_bytes_total",
@@ -207,7 +207,7 @@ impl Families {
             )?,
             read_throttled: counter(
                 "anabranch_shard_read_throttled_calls_total",
-                "Reads refused by the shard's read limit (CloudWatch: ReadProvisionedThroughputExceeded)",
+                "Reads throttled by the shard's read limit (CloudWatch: ReadProvisionedThroughputExceeded)",
             )?,
         })
     }

@@ -72,7 +72,7 @@ impl StoreMetrics {
             )?,
             refusals: counter(
                 "anabranch_store_refusals_total",
-                "Write sets refused because the queue is full or free space is below the reserve",
+                "Write sets rejected because the queue is full or free space is below the reserve",
             )?,
             disk_bytes: gauge("anabranch_store_disk_bytes", "Size of the store's files")?,
             free_bytes: gauge(
@@ -81,7 +81,7 @@ impl StoreMetrics {
             )?,
             low: gauge(
                 "anabranch_store_low",
-                "1 while free space is below the reserve and puts are refused, otherwise 0",
+                "1 while free space is below the reserve and puts are rejected, otherwise 0",
             )?,
             damaged: gauge(
                 "anabranch_store_damaged_entries",

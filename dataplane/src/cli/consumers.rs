@@ -12,7 +12,7 @@ use anabranch_status::shapes::{Consumer, ConsumerList, Lag};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-/// Show how far the consumers of the streams are behind
+/// Show the lag of the consumers of the streams
 ///
 /// Shows each application of the Kinesis Client Library that keeps its leases on this server, by its last checkpoint.
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 enum ConsumersCommand {
-    /// Move a stopped consumer to another position
+    /// Reset a stopped consumer to another position
     Reset(ResetArgs),
 }
 
@@ -169,7 +169,7 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
     match args.output.output {
         Output::Json => print_json(&reset)?,
         Output::Text => print_line(&format!(
-            "{} continues at the new position in {} shards of {}",
+            "{} resumes at the new position in {} shards of {}",
             args.consumer,
             reset["ShardCount"],
             reset["StreamName"].as_str().unwrap_or_default()

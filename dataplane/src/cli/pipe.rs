@@ -24,7 +24,7 @@ use crate::pipes::{LocalPipes, follow_health};
 /// Send the records of a stream to a function, a database or another target
 ///
 /// Runs the pipes of a manifest, or a function on a stream, until ^C. The position is kept on the server, so the next start
-/// continues there.
+/// resumes there.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(super) struct PipeArgs {
@@ -84,28 +84,29 @@ Examples:
     anabranch pipe skip payments
     anabranch pipe move payments --to 2h
 
-  Send records again that a pipe gave up, after you have corrected the cause:
+  Replay the records of a dead-letter stream, after you have corrected the cause:
     anabranch pipe replay payments-failed";
 
 #[derive(Debug, Subcommand)]
 enum PipeCommand {
-    /// Say what a pipe would do with the first records, without an effect
+    /// Dry run: show what a pipe would do with the first records
     ///
     /// Checks the filter, the target and each record. A function that transforms records is called. Nothing is written.
     Try(TryArgs),
-    /// Stop a pipe. It keeps its position
+    /// Pause a pipe. It keeps its position
     Pause(ControlArgs),
-    /// Continue a paused pipe
+    /// Resume a paused pipe
     Resume(ControlArgs),
-    /// Give up the record that the target refuses, and continue behind it
+    /// Skip the record that blocks a pipe
     ///
-    /// The record goes to `onFailure`, if the pipe has it.
+    /// The record goes to the dead-letter stream in `onFailure`. Without one, it is discarded.
     Skip(ControlArgs),
-    /// Continue a pipe at another position
+    /// Reset a pipe to another position
     Move(MoveArgs),
-    /// Put records that pipes gave up back into their streams
+    /// Put dead-lettered records back into their source streams
     ///
-    /// Reads the failure records in the stream of `onFailure`. All consumers of the source stream see the records again.
+    /// Reads the failure records in the dead-letter stream of `onFailure`. All consumers of the source stream see the
+    /// records again.
     Replay(ReplayArgs),
 }
 
@@ -143,7 +144,7 @@ struct MoveArgs {
 
 #[derive(Debug, Args)]
 struct ReplayArgs {
-    /// Stream with the failure records
+    /// Dead-letter stream with the failure records
     stream: String,
     /// Where to start: after an earlier replay, its time
     #[arg(long, value_name = POSITION_FORMATS, default_value = "trim-horizon")]
@@ -196,7 +197,7 @@ async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
                 Preview::Skipped => "skipped: no pattern of the filter matches".to_owned(),
                 Preview::Dropped => "dropped by the function".to_owned(),
                 Preview::Sent(effect) => format!("would {effect}"),
-                Preview::Refused(reason) => format!("refused: {reason}"),
+                Preview::Refused(reason) => format!("rejected: {reason}"),
             };
             let (shard, number) = (record.shard, record.sequence_number);
             // The output may be closed.
@@ -253,7 +254,9 @@ async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
     for (name, report) in &*reports.lock().unwrap_or_else(PoisonError::into_inner) {
         let health = report.health();
         let [sent, given_up] = [health.sent, health.given_up].map(group_digits);
-        output.print_status(&format!("{name}: {sent} records sent, {given_up} given up"));
+        output.print_status(&format!(
+            "{name}: {sent} records sent, {given_up} dead-lettered or discarded"
+        ));
     }
     Ok(Outcome::Interrupted)
 }
@@ -292,7 +295,7 @@ async fn set_paused(args: &ControlArgs, is_paused: bool) -> Result<Outcome, Fail
         is_paused: Some(is_paused),
         ..update_of(args)
     };
-    let done = if is_paused { "pauses" } else { "continues" };
+    let done = if is_paused { "pauses" } else { "resumes" };
     send(args, &update, done).await
 }
 
@@ -302,7 +305,7 @@ async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
     let mut pipes = listed.pipes.into_iter();
     let pipe = pipes.find(|it| it.pipe_name == args.pipe);
     let Some(record) = pipe.and_then(|pipe| pipe.blocked) else {
-        let text = format!("{} does not stand at a record", args.pipe);
+        let text = format!("{} is not blocked by a record", args.pipe);
         return Err(Failure::Other(anyhow::anyhow!(text)));
     };
     let done = format!("skips record {}", record.sequence_number);
@@ -318,7 +321,7 @@ async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
         latest if latest == "Latest" => rfc3339(timestamp(SystemTime::now())),
         start => start,
     };
-    let done = format!("continues at {start}");
+    let done = format!("resumes at {start}");
     let update = UpdatePipeInput {
         start: Some(start),
         ..update_of(&args.control)

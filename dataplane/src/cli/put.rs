@@ -30,8 +30,8 @@ const LINGER: Duration = Duration::from_millis(50);
 /// Write records: one from the command line, or one per line of input
 ///
 /// With DATA, writes one record and prints its shard and sequence number. Otherwise reads standard input, or a file
-/// with --file, and writes each line as one record in batches with PutRecords. Refused records and failed calls are
-/// retried. If a response is lost, the retry may write a record twice, as with every AWS SDK.
+/// with --file, and writes each line as one record in batches with PutRecords. Throttled records and failed calls are
+/// retried. Delivery is at least once, as with every AWS SDK: if a response is lost, the retry may write a record twice.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(super) struct PutArgs {
@@ -62,7 +62,7 @@ pub(super) struct PutArgs {
     #[arg(long)]
     whole: bool,
 
-    /// Maximum retries for refused records
+    /// Maximum retries for throttled or failed records
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     retries: u32,
 
@@ -258,7 +258,7 @@ async fn send(
             return Ok(());
         }
         tally.retried += left;
-        progress.set_message(format!("({left} refused, retrying)"));
+        progress.set_message(format!("({left} failed, retrying)"));
         tokio::time::sleep(
             RETRY_BACKOFF_MIN
                 .saturating_mul(1 << attempt.min(10))
@@ -301,7 +301,7 @@ fn print_summary(args: &PutArgs, tally: &Tally) -> Result<(), Failure> {
             if tally.lost > 0 {
                 let reason = tally.reason.as_deref().unwrap_or("no reason given");
                 eprintln!(
-                    "error: {} records were refused in {} attempts: {reason}",
+                    "error: {} records failed in {} attempts: {reason}",
                     group_digits(tally.lost),
                     args.retries + 1
                 );

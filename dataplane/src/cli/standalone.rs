@@ -139,7 +139,7 @@ pub(super) struct StorageArgs {
     #[arg(long, value_name = "SIZE", env = "ANABRANCH_BLOCK_CACHE_BYTES", default_value = "16MiB", value_parser = parse_bytes)]
     block_cache_bytes: u64,
 
-    /// Reserved disk space: below this much free space the server refuses writes, but still reads, trims and deletes.
+    /// Reserved disk space: below this much free space the server rejects writes, but still reads, trims and deletes.
     /// At least 128MiB [default: 5 % of the disk, between 256MiB and 1GiB]
     #[arg(long, value_name = "SIZE", env = "ANABRANCH_RESERVE_BYTES", value_parser = parse_bytes)]
     reserve_bytes: Option<u64>,
@@ -173,7 +173,7 @@ pub(super) struct AutoscalingArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Authentication and encryption")]
 pub(super) struct AccessArgs {
-    /// Accept any access key and signature, like an emulator; requests without a signature are still refused
+    /// Accept any access key and signature, like an emulator; requests without a signature are still denied
     #[arg(
         long, value_name = "true|false", env = "ANABRANCH_ALLOW_ANONYMOUS", default_value = "false",
         default_missing_value = "true", num_args = 0..=1, require_equals = true, hide_possible_values = true,

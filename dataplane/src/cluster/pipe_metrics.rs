@@ -27,11 +27,11 @@ impl PipeMetrics {
         );
         let sent = Opts::new(
             "anabranch_pipe_records_sent_total",
-            "Records that the target has taken",
+            "Records that the target has accepted",
         );
         let given_up = Opts::new(
             "anabranch_pipe_records_given_up_total",
-            "Records that the target refused and the pipe gave up",
+            "Records that the target rejected and the pipe dead-lettered or discarded",
         );
         let metrics = Self {
             ready: IntGaugeVec::new(ready, labels)?,

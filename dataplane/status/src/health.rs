@@ -98,13 +98,13 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
     let name = &pipe.pipe_name;
     let (text, advice) = if pipe.blocked.is_some() {
         (
-            format!("Pipe {name} is stuck at a record that its target refuses."),
+            format!("Pipe {name} is blocked by a record that its target rejects."),
             "Correct the target or the function, or skip the record.",
         )
     } else {
         (
             format!("Pipe {name}: {}.", pipe.state),
-            "The pipe continues by itself when the cause is gone.",
+            "The pipe resumes by itself when the cause is gone.",
         )
     };
     (pipe.level > Level::Ok).then(|| Problem {
@@ -122,7 +122,7 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     let offered = facts.rates.incoming_records + facts.rates.throttled_records;
     let is_throttled = facts.rates.throttled_records > offered * THROTTLED_SHARE_MIN;
     let throttled = format!(
-        "{} of {} records per second are refused.",
+        "{} of {} records per second are throttled.",
         whole(facts.rates.throttled_records),
         whole(offered)
     );
@@ -189,7 +189,7 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     } else {
         (Level::Warning, "The autoscaler adds shards within seconds.")
     };
-    let text = format!("Producers are throttled: {throttled}");
+    let text = format!("The stream has reached its write limit: {throttled}");
     problem(level, text, advice, Screen::Autoscaler)
 }
 

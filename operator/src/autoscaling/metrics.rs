@@ -29,7 +29,7 @@ impl AutoscalingMetrics {
         let load = GaugeVec::new(
             Opts::new(
                 "anabranch_autoscaler_load_shards",
-                "Write load of the stream, including refused records, as the number of shards that it would fill",
+                "Write load of the stream, including throttled records, as the number of shards that it would fill",
             ),
             &["stream"],
         )?;

@@ -211,7 +211,7 @@ fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
         kind,
         Reason::BelowReserve,
         format!(
-            "the disks of {} are almost full, so their shards refuse puts: increase storage.size or shorten the retention",
+            "the disks of {} are almost full, so their shards reject puts: increase storage.size or shorten the retention",
             health.low_disks.join(", ")
         ),
     )

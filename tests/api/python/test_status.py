@@ -143,12 +143,12 @@ def test_the_status_names_the_hot_key_and_the_full_shard():
         k.eventually(is_throttled, what="the report of the throttled shard")
         status = console.call("DescribeStreamStatus", StreamName="hot")
         problem = status["Problems"][0]
-        assert "records per second are refused" in problem["Text"] and problem["Screen"] == "shard", problem
+        assert "records per second are throttled" in problem["Text"] and problem["Screen"] == "shard", problem
         shard = console.call("DescribeShardStatus", StreamName="hot", ShardId=problem["Name"])
         assert shard["HotKeys"][0]["PartitionKey"] == "customer-7" and shard["HotKeys"][0]["Share"] > 0.5
         assert status["HottestKeys"]["Keys"][0]["PartitionKey"] == "customer-7"
         assert shard["Split"] and len(shard["Merges"]) == 1
-        assert "records per second are refused" in command(server, "status")
+        assert "records per second are throttled" in command(server, "status")
         assert problem["Advice"] in command(server, "status", "hot")
         # The history survives a restart.
         server.stop()

@@ -53,7 +53,7 @@ fn a_plan_states_its_reason_in_numbers() {
     for part in [
         "WriteLoadHigh: 1 to",
         "shardId-000000000000 split into",
-        "75 % refused",
+        "75 % throttled",
         "evenly",
     ] {
         assert!(reason.contains(part), "{reason}");

@@ -198,7 +198,7 @@ impl Plan {
     /// The reason: one word, followed by details. At most `length` bytes.
     pub fn reason(&self, length: usize) -> String {
         let what = format!(
-            "{} to {} shards (write load of {:.2} shards, {:.1} % refused)",
+            "{} to {} shards (write load of {:.2} shards, {:.1} % throttled)",
             self.open_shards,
             self.shards_after(),
             self.load,
@@ -260,7 +260,7 @@ impl fmt::Display for Split {
             } => {
                 write!(
                     f,
-                    "{} split into {parts} ({}): load {fast:.2} of its limit over 15 s, {slow:.2} over 60 s, {:.0} % refused, \
+                    "{} split into {parts} ({}): load {fast:.2} of its limit over 15 s, {slow:.2} over 60 s, {:.0} % throttled, \
                      {demand:.2} expected",
                     self.shard,
                     if is_by_sketch {

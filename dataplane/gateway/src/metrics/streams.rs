@@ -132,11 +132,11 @@ impl Families {
             )?,
             write_throttled: counter(
                 "anabranch_stream_write_throttled_records_total",
-                "Records refused by a shard's write limit (CloudWatch: WriteProvisionedThroughputExceeded)",
+                "Records throttled by a shard's write limit (CloudWatch: WriteProvisionedThroughputExceeded)",
             )?,
             read_throttled: counter(
                 "anabranch_stream_read_throttled_calls_total",
-                "GetRecords calls refused by a shard's read limit (CloudWatch: ReadProvisionedThroughputExceeded)",
+                "GetRecords calls throttled by a shard's read limit (CloudWatch: ReadProvisionedThroughputExceeded)",
             )?,
             put_failed: counter(
                 "anabranch_stream_put_failed_records_total",

@@ -66,7 +66,10 @@ impl ShardContext {
         let (shard, records) = (&self.id, batch.records.len());
         let first = batch.first_sequence_number();
         let (pipe, error) = (&self.source.pipe, failure.error);
-        warn!(pipe, shard, first, records, error, "records given up");
+        warn!(
+            pipe,
+            shard, first, records, error, "records dead-lettered or discarded"
+        );
         if let Some(failures) = &self.failures {
             while let Err(error) = failures.put(batch, failure).await {
                 self.report.trouble(&self.report_key, None, &error);

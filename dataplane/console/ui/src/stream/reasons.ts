@@ -24,6 +24,7 @@ const plain = (text: string): string =>
     .replace(/load ([\d.]+) of its limit over 15 s, ([\d.]+) over 60 s/, (_, fast, slow) =>
       `${percent(fast)} of its limit over 15 s, ${percent(slow)} over 60 s`,
     )
+    // Earlier releases stored this word.
     .replace(/% refused/g, '% throttled')
     .replace(/, ([\d.]+) expected/, (_, demand) => `, ${percent(demand)} expected soon`)
     .replace(/([\d.]+) of the limit of one shard, low/, (_, sum) => `${percent(sum)} of the limit of one shard,`);

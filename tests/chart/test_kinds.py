@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import tarfile
 
 import pytest
 import yaml
@@ -12,12 +13,13 @@ from places import DEFINITIONS, NAMESPACE, ROOT
 from cluster.kubectl import Kubectl, KubectlError
 
 ROWS = yaml.safe_load((ROOT / "crds" / "rules.yaml").read_text())
+RELEASES = sorted((ROOT / "tests" / "releases" / "interfaces").glob("*/kubernetes.tar.xz"))
 PLURALS = sorted(path.stem for path in DEFINITIONS.glob("*.yaml"))
 
 
 def manifest(row: dict, spec: dict) -> str:
     # An update can only be of an object that is there: each row has its own.
-    name = row.get("name", f"row-{ROWS.index(row)}")
+    name = row.get("name") or f"row-{ROWS.index(row)}"
     document = {"apiVersion": "anabranch.dev/v1alpha1", "kind": row["kind"], "metadata": {"name": name}, "spec": spec}
     return json.dumps(document)
 
@@ -50,6 +52,18 @@ def test_takes_and_refuses_what_the_table_says(kubectl, row):
     else:
         assert said is not None, "it was taken"
         assert row["refused"] in said
+
+
+@pytest.mark.parametrize("archive", RELEASES, ids=lambda archive: archive.parent.name)
+def test_accepts_what_a_release_accepted(kubectl, archive):
+    with tarfile.open(archive) as files:
+        rows = yaml.safe_load(files.extractfile("crds/rules.yaml"))
+    accepted = [{"name": f"released-{number}", **row} for number, row in enumerate(rows) if "refused" not in row]
+    manifests = "\n".join(manifest(row, row["spec"]) for row in accepted)
+    created = kubectl(
+        "create", "--filename=-", f"--namespace={NAMESPACE}", "--dry-run=server", "--validate=strict", stdin=manifests
+    )
+    assert len(created.splitlines()) == len(accepted) > 0
 
 
 @pytest.mark.parametrize("plural", PLURALS)

@@ -1,0 +1,118 @@
+"""Scripts that were written for a release keep working: commands, flags, variables, config files and JSON output."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from harness import kinesis as k
+from harness.server import Server, binary
+from releases import interface
+from releases.interface import run
+
+each_release = pytest.mark.parametrize("release", interface.releases(), ids=lambda release: release.name)
+
+
+@pytest.fixture(scope="module")
+def commands():
+    return interface.command_line(Path(binary()).parent)
+
+
+@each_release
+def test_every_command_has_its_arguments_with_the_same_defaults_variables_and_values(release, commands):
+    lost = []
+    for command, arguments in release.recorded("commands").items():
+        for argument, facts in arguments.items():
+            today = commands.get(command, {}).get(argument)
+            if today is None or not set(facts) <= set(today):
+                lost.append(f"{command} {argument}: was {facts}, is {today}")
+    assert lost == []
+
+
+def test_every_command_accepts_each_flag_of_any_release():
+    recorded = (release.recorded("commands") for release in interface.releases())
+    flags = {(command, flag) for commands in recorded for command in commands for flag in commands[command] if flag[0] == "-"}
+    rejected = []
+    for command, flag in sorted(flags):
+        name, *words = command.split()
+        # With `--help` nothing runs. A flag that needs a value complains about that, or takes `--help` for it.
+        done = run(Path(binary()).with_name(name), *words, flag, "--help")
+        if done.returncode != 0 and not re.search("a value is required for|required arguments were not provided", done.stderr):
+            rejected.append(f"{command} {flag}: {done.stderr}")
+    assert rejected == []
+
+
+def test_every_released_shell_gets_a_completion_script():
+    for release in interface.releases():
+        for value in release.recorded("commands")["anabranch completions"]["#0"]:
+            assert "anabranch" in run(binary(), "completions", value.removeprefix("value ")).stdout, value
+
+
+@each_release
+def test_a_config_file_accepts_every_key(release, tmp_path):
+    flags = set(release.recorded("commands")["anabranch standalone"]) - {"--config", "--help", "--version"}
+    # The first unknown key is reported, and the server does not start.
+    keys = [*(flag.removeprefix("--") for flag in flags), "the-last-key"]
+    (tmp_path / "config.yaml").write_text("".join(f"{key}: x\n" for key in keys))
+    done = run(binary(), "standalone", "--config", tmp_path / "config.yaml")
+    assert "unknown setting `the-last-key`" in done.stderr
+
+
+@each_release
+def test_json_output_has_every_field_with_the_same_type(release):
+    released = release.recorded("outputs")
+    today = interface.json_outputs(list(released))
+    lost = [f"{command}: {path}" for command, paths in released.items() for path in paths if path not in today[command]]
+    assert lost == []
+
+
+@pytest.fixture
+def alone(tmp_path):
+    """`anabranch` in a folder without the generator."""
+    path = tmp_path / "anabranch"
+    try:
+        os.link(binary(), path)
+    except OSError:
+        shutil.copy(binary(), path)
+    yield path
+    path.unlink()
+
+
+def test_bench_names_the_missing_generator(alone):
+    done = run(alone, "bench", "disk", PATH=str(alone.parent))
+    assert done.returncode == 1
+    assert "anabranch-bench is neither beside this binary nor on the PATH" in done.stderr
+
+
+def test_bench_finds_the_generator_on_the_path(alone):
+    done = run(alone, "bench", "disk", "--help", PATH=str(Path(binary()).parent))
+    assert "Usage: anabranch bench disk" in done.stdout, done.stderr
+
+
+def test_bench_finds_the_generator_behind_a_symbolic_link(tmp_path):
+    (tmp_path / "anabranch").symlink_to(binary())
+    done = run(tmp_path / "anabranch", "help", "bench", "disk", PATH=str(tmp_path))
+    assert "Usage: anabranch bench disk" in done.stdout, done.stderr
+
+
+def test_bench_has_the_exit_code_of_the_generator():
+    done = run(binary(), "bench", "disk", "--no-such-flag")
+    assert done.returncode == 2 and "unexpected argument '--no-such-flag'" in done.stderr
+
+
+def test_a_signal_for_bench_ends_the_generator():
+    with Server() as server:
+        command = [binary(), "bench", "put-records", "--stream", "load", "--rate", "10", "--duration", "5m"]
+        process = subprocess.Popen(command, env={"ANABRANCH_ENDPOINT": server.endpoint}, stderr=subprocess.PIPE)
+        try:
+            k.eventually(lambda: k.client(server).list_streams()["StreamNames"] == ["load"], what="the generator's stream")
+            process.terminate()
+            # A generator that lived on would keep the pipe open.
+            process.communicate(timeout=60)
+            assert process.returncode == -signal.SIGTERM
+        finally:
+            process.kill()

@@ -1,0 +1,80 @@
+"""The manifests of a release, and the objects that it stored, are still valid and mean the same.
+
+tests/chart gives the same manifests to a real API server.
+"""
+
+import pytest
+import yaml
+
+from releases import interface
+
+pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda release: release.name)
+
+#: Rules and defaults that differ from those of a release, and why no manifest notices.
+HARMLESS = {
+    # A lower minimum of storage.size.
+    "isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0",
+    # Only the name of the variable is new.
+    "[has(self.split), has(self.merge), has(self.uniform), has(self.boundaries)].exists_one(is_set, is_set)",
+    # Text for people.
+    "Manual: requested by this object",
+}
+SAME = (
+    "type",
+    "format",
+    "pattern",
+    "x-kubernetes-list-type",
+    "x-kubernetes-int-or-string",
+    "x-kubernetes-preserve-unknown-fields",
+)
+
+
+def definitions(root):
+    found = (yaml.safe_load(path.read_text())["spec"] for path in (root / "charts" / "anabranch" / "crds").glob("*.yaml"))
+    return {definition["names"]["kind"]: definition for definition in found}
+
+
+def restrictions(path, old, new):
+    """How `new` accepts less than `old`, or gives an object another meaning."""
+    if new is None:
+        yield f"{path} is gone"
+        return
+    yield from (f"{path}: another {key}" for key in SAME if old.get(key) != new.get(key))
+    # The default of an object repeats those of its fields.
+    if "properties" not in old and old.get("default") != new.get("default") and str(new.get("default")) not in HARMLESS:
+        yield f"{path}: another default"
+    if "enum" in new and not ("enum" in old and set(old["enum"]) <= set(new["enum"])):
+        yield f"{path}: fewer values"
+    yield from (f"{path}.{name} is now required" for name in set(new.get("required", ())) - set(old.get("required", ())))
+    for key, bound in new.items():
+        if key.startswith("max") and bound < old.get(key, float("inf")) or key.startswith("min") and bound > old.get(key, -1e99):
+            yield f"{path}: a tighter {key}"
+    rules = [{it["rule"] for it in schema.get("x-kubernetes-validations", ())} for schema in (old, new)]
+    yield from (f"{path}: the new rule {rule}" for rule in rules[1] - rules[0] - HARMLESS)
+    for name, field in old.get("properties", {}).items():
+        yield from restrictions(f"{path}.{name}", field, new.get("properties", {}).get(name))
+    for key in ("items", "additionalProperties"):
+        if isinstance(old.get(key), dict):
+            yield from restrictions(f"{path}[]", old[key], new.get(key))
+
+
+def test_the_crds_accept_every_field_and_value_with_the_same_defaults(release, tmp_path):
+    today, found = definitions(interface.ROOT), []
+    released = definitions(release.unpack(tmp_path))
+    assert "DataStream" in released
+    for kind, definition in released.items():
+        assert today[kind]["names"] == definition["names"]
+        versions = {version["name"]: version for version in today[kind]["versions"] if version["served"]}
+        for old in definition["versions"]:
+            new = versions[old["name"]]
+            assert new.get("subresources") == old.get("subresources")
+            assert all(field in new["selectableFields"] for field in old.get("selectableFields", ()))
+            found += restrictions(kind, old["schema"]["openAPIV3Schema"], new["schema"]["openAPIV3Schema"])
+    assert found == []
+
+
+def test_a_single_server_makes_the_same_streams_from_the_manifests(release, tmp_path):
+    today = interface.streams_of_manifests(release.unpack(tmp_path))
+    released = release.recorded("streams")
+    assert released
+    assert {name: {key: today[name].get(key) for key in summary} for name, summary in released.items()} == released

@@ -10,7 +10,7 @@ use anabranch_wire::shapes::{ListStreamsInput, ListStreamsOutput};
 use clap::{Args, Command, Parser, ValueEnum};
 use clap_complete::CompletionCandidate;
 use clap_complete::engine::ArgValueCompleter;
-use clap_complete::env::{Bash, CompleteEnv, Elvish, EnvCompleter, Fish, Zsh};
+use clap_complete::env::{Bash, CompleteEnv, Elvish, EnvCompleter, Fish, Powershell, Zsh};
 
 /// The variable with which the script calls this program.
 const VARIABLE: &str = "ANABRANCH_COMPLETE";
@@ -34,6 +34,7 @@ enum Shell {
     Bash,
     Elvish,
     Fish,
+    Powershell,
     Zsh,
 }
 
@@ -42,6 +43,7 @@ pub(super) fn run(args: &CompletionsArgs) -> Result<Outcome, Failure> {
         Shell::Bash => &Bash,
         Shell::Elvish => &Elvish,
         Shell::Fish => &Fish,
+        Shell::Powershell => &Powershell,
         Shell::Zsh => &Zsh,
     };
     let (program, mut script) = ("anabranch", Vec::new());

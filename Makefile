@@ -148,7 +148,7 @@ fix: setup ## Format and apply what clippy can: writes to the sources
 	@$(CARGO) clippy --locked --workspace --all-targets --fix --allow-dirty --allow-staged
 
 .PHONY: generate
-generate: setup ## Write the custom resource definitions from their Rust types to crds/yaml and the chart
+generate: setup ## Write the CRDs from their Rust types, and the pages of docs/reference
 	@tests/boundaries/generated.sh --write
 
 .PHONY: deny

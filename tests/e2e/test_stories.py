@@ -117,6 +117,27 @@ def test_shards_follow_the_scale_subresource_under_load(installation: Installati
     load.check()
 
 
+def test_puts_that_name_their_predecessor_succeed_through_reshards(installation: Installation) -> None:
+    """Each gateway gets the numbers of the other one, which may know a new shard earlier."""
+    installation.stream("chained", 1)
+    installation.until("two gateways answer", installation.both_gateways_answer)
+    gateways = [installation.kinesis(f"http://{pod['status']['podIP']}:4567") for pod in installation.gateways()]
+    record = {"StreamName": "chained", "PartitionKey": "key", "Data": b"data"}
+    numbers = [installation.kinesis().put_record(**record)["SequenceNumber"]]
+
+    def put_and_count_shards(count: int) -> bool:
+        has_shards = installation.has_shards("chained", count)
+        for gateway in gateways * 5:
+            numbers.append(gateway.put_record(**record, SequenceNumberForOrdering=numbers[-1])["SequenceNumber"])
+        return has_shards
+
+    for count in (3, 2):
+        installation.kubectl("scale", "datastream/chained", f"--replicas={count}")
+        installation.until(f"{count} shards", lambda count=count: put_and_count_shards(count), 120)
+    assert [number for number, _ in installation.records("chained")["key"]] == sorted({int(it) for it in numbers})
+    assert numbers == sorted(numbers, key=int)
+
+
 def test_a_reshard_is_asked_for_by_object_and_by_api(installation: Installation) -> None:
     installation.stream("resharded", 1)
     split = {"shardId": "shardId-000000000000", "hashKey": str(2**127)}

@@ -64,6 +64,24 @@ def test_ordering_asks_for_a_greater_number(kinesis, stream):
     assert int(second) > int(first)
 
 
+def test_the_servers_own_numbers_order_puts_through_reshards(kinesis, make_stream):
+    """The numbers of a new shard contain a time that is some seconds ahead."""
+    name, other = make_stream(2), make_stream(1)
+    numbers = [kinesis.put_record(StreamName=name, PartitionKey="a", Data=b"d")["SequenceNumber"]]
+
+    def put(stream):
+        return kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d", SequenceNumberForOrdering=numbers[-1])
+
+    for count in (3, 2, 4):
+        kinesis.update_shard_count(StreamName=name, TargetShardCount=count, ScalingType="UNIFORM_SCALING")
+        numbers.append(put(name)["SequenceNumber"])
+        k.wait_active(kinesis, name)
+        for _ in range(3):
+            numbers.append(put(name)["SequenceNumber"])
+        put(other)
+    assert [int(it) for it in numbers] == sorted({int(it) for it in numbers})
+
+
 @pytest.mark.parametrize(
     "number",
     [
@@ -71,6 +89,8 @@ def test_ordering_asks_for_a_greater_number(kinesis, stream):
         str(0x20000000000800000000000000000000000000000000002),
         str(0x30000000000000000000000000000000000000000000001),
         str(0x20000000000000000000000000000000000000000000004),
+        # A time in the year 2106, in a shard without a creation time.
+        str(0x200000000000000000000000000000FFFFFFFF000000002),
     ],
 )
 def test_a_number_for_ordering_that_makes_no_sense_is_refused(kinesis, stream, number):

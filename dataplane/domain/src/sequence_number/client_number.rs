@@ -60,10 +60,15 @@ impl ClientSequenceNumber {
         self.shard_created_secs
     }
 
-    /// Whether the number contains a future time, which no record has.
-    pub fn is_in_the_future(&self, now: Timestamp) -> bool {
-        self.time_secs
-            .is_some_and(|secs| Timestamp::from_secs(secs) > now)
+    /// Whether the number contains a future time and cannot be that of a record.
+    ///
+    /// The time alone proves nothing: the numbers of a new shard are some seconds ahead, and the clock of the pod that
+    /// made a number can be ahead of `now`. So a number of the current layout passes if its shard has a creation time.
+    pub fn is_implausible(&self, now: Timestamp) -> bool {
+        let can_be_of_a_record =
+            self.version == SequenceNumberVersion::V2 && self.shard_created_secs > 0;
+        let is_ahead = |secs| Timestamp::from_secs(secs) > now;
+        !can_be_of_a_record && self.time_secs.is_some_and(is_ahead)
     }
 
     /// Whether the number can belong to a shard that was created at `shard_created`.

@@ -49,7 +49,7 @@ fn validate(
         // New records always get a higher sequence number than all earlier ones of the shard, so validating is enough.
         let is_valid = number
             .parse::<ClientSequenceNumber>()
-            .is_ok_and(|number| !number.is_in_the_future(services.now()));
+            .is_ok_and(|number| !number.is_implausible(services.now()));
         if !is_valid {
             return Err(ApiError::new(
                 ErrorKind::InvalidArgumentException,

@@ -10,6 +10,7 @@ import hashlib
 import json
 import os
 import re
+import signal
 import subprocess
 import threading
 import time
@@ -19,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from e2e import prometheus_image
-from e2e.installation import Installation
+from e2e.installation import Installation, process_of
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -98,6 +99,39 @@ def autoscaling(installation: Installation, stream: str) -> dict:
 
 def open_shards(installation: Installation, stream: str) -> int:
     return installation.get("datastream", stream)["status"]["shards"]["open"]
+
+
+def test_a_stream_splits_after_its_leader_was_away(installation: Installation) -> None:
+    """With the default chart, so it comes before the tests that install Prometheus."""
+    unlimited = {"writeBytesPerSecond": "Unlimited", "writeRecordsPerSecond": "Unlimited"}
+    installation.stream("returned", 1, replication={"factor": 3}, shardLimits=unlimited)
+    kinesis = installation.kinesis()
+
+    def leader() -> str | None:
+        (shard,) = installation.get("shards", "--selector", "anabranch.dev/stream=returned")["items"]
+        return shard.get("status", {}).get("leader")
+
+    pod = installation.until("the shard has a leader", leader)
+    process = process_of(pod)
+    if process is None:
+        pytest.skip("the pods' processes are on another machine")
+    os.kill(process, signal.SIGSTOP)
+    try:
+        # Another replica counts more bytes than the limit below lets through in the rest of this test.
+        for _ in range(30):
+            kinesis.put_record(StreamName="returned", PartitionKey="key", Data=os.urandom(1 << 20))
+        installation.until("another pod leads", lambda: leader() not in (None, pod), 45)
+    finally:
+        os.kill(process, signal.SIGKILL)
+    installation.until("the first pod leads again", lambda: leader() == pod, 120)
+
+    spec = {"shardLimits": LIMITS, "autoscaling": {"minShards": 1, "maxShards": 8}}
+    installation.kubectl("patch", "datastream", "returned", "--type=merge", "--patch", json.dumps({"spec": spec}))
+    with Producer(installation, "returned") as producer:
+        producer.bytes_per_second = 4 * LIMITS["writeBytesPerSecond"]
+        installation.until("shards are split", lambda: open_shards(installation, "returned") >= 4, 120)
+    assert not producer.failures, producer.failures[:3]
+    assert "no Prometheus is configured" in installation.condition("returned", "MetricsAvailable")["message"]
 
 
 def test_a_step_is_answered(measured: Installation) -> None:

@@ -1,14 +1,14 @@
 //! Measures the write load of all shards: with one Prometheus query, or from the counters of the pods while Prometheus
 //! does not respond.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use anabranch_catalog::autoscaler::{LoadSource, Meter};
+use anabranch_catalog::autoscaler::{LoadSource, ReplicaMeter};
 use anabranch_domain::autoscale::{Reading, Sketches};
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{LoadCounts, PodName, ShardId, ShardUid, Timestamp};
-use anabranch_shard_api::{RemoteShards, ShardClient as _, ShardTraffic};
+use anabranch_shard_api::{RemoteShards, ShardClient as _};
 use futures_util::future;
 use futures_util::stream::{self, StreamExt as _};
 use tracing::warn;
@@ -18,12 +18,15 @@ use super::prometheus::{Prometheus, Readings};
 /// Pods that are queried at the same time.
 const CONCURRENT_PODS_MAX: usize = 16;
 
+/// The counters of one pod, by shard.
+type Counts = HashMap<ShardUid, LoadCounts>;
+
 /// The load of all shards at the last measurement, and the way to their sketches.
 pub(super) struct Observer {
     prometheus: Option<Prometheus>,
     pods: Arc<RemoteShards>,
     /// Rates from the counters of the pods.
-    meter: Meter,
+    meter: ReplicaMeter,
     latest: Result<Readings, Fallback>,
 }
 
@@ -39,7 +42,7 @@ impl Observer {
         Self {
             prometheus,
             pods,
-            meter: Meter::default(),
+            meter: ReplicaMeter::default(),
             latest: Ok(Readings::new()),
         }
     }
@@ -80,41 +83,37 @@ impl Observer {
         snapshot: &Snapshot,
         now: Timestamp,
     ) -> BTreeMap<ShardUid, Reading> {
-        let shards = snapshot
+        let shards: Vec<_> = snapshot
             .streams
             .values()
             .flat_map(|stream| stream.shards.values())
-            .filter(|shard| shard.status.is_routable());
-        let (mut pods, mut open) = (BTreeSet::new(), HashSet::new());
-        for shard in shards {
-            open.insert(shard.uid);
-            pods.extend(shard.replicas.iter().cloned());
-        }
-        self.meter.retain(&open);
-        // Only the leader of a shard counts appends. The counters of the other replicas stand still at lower values.
-        let mut counts: BTreeMap<ShardUid, LoadCounts> = BTreeMap::new();
-        for traffic in self.traffic(pods).await {
-            let highest = counts.entry(traffic.uid).or_insert(traffic.counts);
-            if traffic.counts.accepted_bytes > highest.accepted_bytes {
-                *highest = traffic.counts;
-            }
-        }
-        let counts = counts.into_iter().filter(|(uid, _)| open.contains(uid));
-        let readings =
-            counts.filter_map(|(uid, counts)| Some((uid, self.meter.read(uid, counts, now)?)));
+            .filter(|shard| shard.status.is_routable())
+            .collect();
+        self.meter
+            .retain(&shards.iter().map(|shard| shard.uid).collect());
+        let pods = shards.iter().flat_map(|shard| &shard.replicas).cloned();
+        let by_pod = self.counts(pods.collect()).await;
+        let readings = shards.into_iter().filter_map(|shard| {
+            let replicas = shard.replicas.iter().map(|pod| {
+                // A pod has no counters for a shard that it has not served yet.
+                let of_shard =
+                    |counts: &Counts| counts.get(&shard.uid).copied().unwrap_or_default();
+                (pod, by_pod.get(pod).map(of_shard))
+            });
+            Some((shard.uid, self.meter.read(shard.uid, replicas, now)?))
+        });
         readings.collect()
     }
 
-    async fn traffic(&self, pods: BTreeSet<PodName>) -> Vec<ShardTraffic> {
+    /// The counters of the pods that respond.
+    async fn counts(&self, pods: BTreeSet<PodName>) -> HashMap<PodName, Counts> {
         let responses = stream::iter(pods).map(|pod| async move {
-            // The shards of a pod that does not respond have no reading. The plan is then on hold and reports it.
-            let response = self.pods.loads(&pod, &[]).await;
-            response.unwrap_or_default()
+            let loads = self.pods.loads(&pod, &[]).await.ok()?;
+            let counts = loads.into_iter().map(|load| (load.uid, load.counts));
+            Some((pod, counts.collect::<Counts>()))
         });
-        responses
-            .buffer_unordered(CONCURRENT_PODS_MAX)
-            .concat()
-            .await
+        let responses = responses.buffer_unordered(CONCURRENT_PODS_MAX);
+        responses.filter_map(future::ready).collect().await
     }
 }
 

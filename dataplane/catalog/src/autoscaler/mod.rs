@@ -17,7 +17,7 @@ mod stream_autoscaler;
 
 pub use loads::Capacity;
 pub use policy::policy;
-pub use rates::Meter;
+pub use rates::{Meter, ReplicaMeter};
 pub use report::{DRY_RUN, ScalingReport};
 pub use standalone::Autoscaler;
 pub use stream_autoscaler::{

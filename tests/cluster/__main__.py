@@ -77,8 +77,7 @@ def _stop_api(state: State, arguments: argparse.Namespace) -> None:
 
 def _start_api(state: State, arguments: argparse.Namespace) -> None:
     folder = binaries.ensure()
-    control_plane.start_api(state, folder)
-    lifecycle.wait_for_api(state, Kubectl(folder / "kubectl", state.kubeconfig))
+    lifecycle.start_api(state, folder, Kubectl(folder / "kubectl", state.kubeconfig))
 
 
 def _build(state: State, arguments: argparse.Namespace) -> None:
@@ -119,8 +118,8 @@ def _parser() -> argparse.ArgumentParser:
         ("start-node", "switch it on again"),
     ):
         commands.add_parser(name, help=text).add_argument("node", metavar="NODE")
-    commands.add_parser("stop-api", help="end the API server; the nodes go on")
-    commands.add_parser("start-api", help="start it again and wait until it answers")
+    commands.add_parser("stop-api", help="end the API server and the controller manager; the nodes go on")
+    commands.add_parser("start-api", help="start them again")
     return parser
 
 

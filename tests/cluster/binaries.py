@@ -1,6 +1,6 @@
 """The programs of a cluster, kept in the cache under a hash of their versions.
 
-Where there is micromamba, it installs those that conda-forge has, in seconds. The others are built from Go modules, once.
+Where there is micromamba, they come from conda-forge, and containerd from Debian. Otherwise they are built from Go modules, once.
 Owns where each program comes from. Knows nothing of how they are run.
 """
 
@@ -13,17 +13,24 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parent.parent
 TOOLS = TESTS / "cluster" / "tools"
+SETUP = TESTS.parent / "tools" / "setup"
 GO_NEEDED = "1.26"
 KUBERNETES = "k8s.io/kubernetes"
-#: The nodes are three minor versions older than the control plane, which Kubernetes allows.
-CONDA_PACKAGES = ("kubernetes-node=1.33.4", "kubernetes-helm=3.19.0", "cni-plugins=1.3.0")
+CONDA_PACKAGES = (
+    "kubernetes-server=1.34.3",
+    "kubernetes-client=1.34.3",
+    "kubernetes-node=1.34.3",
+    "kubernetes-helm=3.19.0",
+    "cni-plugins=1.3.0",
+    "coredns=1.8.4",
+    "etcd=3.4.16",
+)
 
 
 @dataclass(frozen=True)
@@ -69,7 +76,6 @@ PROGRAMS = (
     _kubernetes("kubelet"),
     _kubernetes("kube-proxy"),
     _kubernetes("kubectl"),
-    Program("provisioner", "kubernetes", "./provisioner"),
     Program("coredns", "coredns", "."),
     Program("helm", "helm", "helm.sh/helm/v3/cmd/helm", stamp=("helm.sh/helm/v3/internal/version.version", "helm.sh/helm/v3")),
 )
@@ -131,18 +137,21 @@ def _build(folder: Path) -> None:
 
 
 def _install(folder: Path) -> None:
-    """Takes what conda-forge has, if it can be reached."""
-    micromamba = shutil.which("micromamba")
-    if not micromamba:
+    """Takes what conda-forge and Debian have, if they can be reached."""
+    command = [SETUP / "conda.sh", "conda/kubernetes", *CONDA_PACKAGES]
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode:
+        print("cluster: nothing from conda-forge, so everything is built", file=sys.stderr)
         return
-    with tempfile.TemporaryDirectory(dir=folder.parent) as prefix:
-        command = [micromamba, "create", "--yes", "--quiet", "--prefix", prefix, "--channel", "conda-forge", *CONDA_PACKAGES]
-        if subprocess.run(command, stdout=sys.stderr, check=False).returncode:
-            print("cluster: conda-forge did not answer, so everything is built", file=sys.stderr)
-            return
-        for program in PROGRAMS:
-            if installed := shutil.which(program.name, path=f"{prefix}/bin:{prefix}/lib/cni"):
-                shutil.copy2(installed, folder / program.name)
+    prefix = done.stdout.strip()
+    folders = [f"{prefix}/bin", f"{prefix}/lib/cni"]
+    # Only for the kubelet of conda-forge: that of the Go modules needs a newer containerd.
+    done = subprocess.run([SETUP / "debian.sh", "containerd"], stdout=subprocess.PIPE, text=True, check=False)
+    if not done.returncode:
+        folders.append(f"{done.stdout.strip()}/usr/bin")
+    for program in PROGRAMS:
+        if installed := shutil.which(program.name, path=":".join(folders)):
+            shutil.copy2(installed, folder / program.name)
 
 
 def _version(module: Path, name: str) -> str:
@@ -154,7 +163,5 @@ def _version(module: Path, name: str) -> str:
 
 def _go() -> str:
     """A Go that is new enough, as tools/setup/go.sh finds one."""
-    folder = subprocess.run(
-        [TESTS.parent / "tools" / "setup" / "go.sh", GO_NEEDED], check=True, stdout=subprocess.PIPE, text=True
-    ).stdout.strip()
+    folder = subprocess.run([SETUP / "go.sh", GO_NEEDED], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     return shutil.which("go", path=folder) or f"{folder}/go"

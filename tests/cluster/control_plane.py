@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 from cluster import certificates, network, processes
@@ -66,7 +67,13 @@ def start_api(state: State, binaries: Path) -> None:
 
 
 def stop_api(state: State) -> None:
-    """As if its machine lost power: connections break, the nodes go on with what they know."""
+    """As if the machine of the control plane lost power: connections break, the nodes go on with what they know.
+
+    The controller manager stops too. Otherwise it would judge the nodes by the leases from before the outage, until its watches
+    end their backoff. With NODE_GRACE, that makes healthy nodes NotReady, takes their pods out of the Services and evicts them.
+    A new controller manager gives each node the whole grace period.
+    """
+    processes.kill(state, "kube-controller-manager")
     processes.kill(state, API)
 
 
@@ -97,13 +104,10 @@ def start_controllers(state: State, binaries: Path) -> None:
         f"--cert-dir={state.directory / 'keys'}",
         "--leader-elect=false",
     )
-    _keep(
-        state,
-        binaries / "provisioner",
-        f"--kubeconfig={certificates.kubeconfig(state, certificates.ADMIN)}",
-        f"--directory={state.directory / 'volumes'}",
-        "--directory-on-nodes=/var/lib/volumes",
-    )
+    admin = certificates.kubeconfig(state, certificates.ADMIN)
+    # -I: the modules of this folder must not hide those of the standard library.
+    provisioner = (sys.executable, "-I", Path(__file__).with_name("provisioner.py"), admin, state.directory / "volumes")
+    processes.start(state, "provisioner", network.inside(network.switch_namespace(state), "sh", "-c", AGAIN, *provisioner))
 
 
 def stop(state: State) -> None:

@@ -51,6 +51,13 @@ def down(state: State) -> None:
     shutil.rmtree(state.directory)
 
 
+def start_api(state: State, programs: Path, kubectl: Kubectl) -> None:
+    """Starts what `control_plane.stop_api` has stopped."""
+    control_plane.start_api(state, programs)
+    wait_for_api(state, kubectl)
+    control_plane.start_controllers(state, programs)
+
+
 def wait_for_api(state: State, kubectl: Kubectl) -> None:
     log = state.log(control_plane.API)
     kubectl.until(f"the API server answers; see {log}", lambda: kubectl("get", "--raw", "/readyz") == "ok")

@@ -76,23 +76,22 @@ def _pod_network(state: State, node: Node) -> dict:
 
 
 def _containerd(folder: Path, binaries: Path) -> str:
-    return f"""version = 3
+    """In the version that containerd 1 and 2 both read."""
+    return f"""version = 2
 
-[plugins.'io.containerd.cri.v1.images'.pinned_images]
-sandbox = '{images.PAUSE}'
-
-[plugins.'io.containerd.cri.v1.runtime']
+[plugins.'io.containerd.grpc.v1.cri']
+sandbox_image = '{images.PAUSE}'
 # A machine without CAP_SYS_RESOURCE may not make a process less likely to be killed.
 restrict_oom_score_adj = true
 
-[plugins.'io.containerd.cri.v1.runtime'.cni]
-bin_dirs = ['{binaries}']
+[plugins.'io.containerd.grpc.v1.cri'.cni]
+bin_dir = '{binaries}'
 conf_dir = '{folder / "cni"}'
 
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
+[plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc]
 runtime_type = 'io.containerd.runc.v2'
 
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
+[plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc.options]
 SystemdCgroup = false
 """
 

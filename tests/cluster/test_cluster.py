@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -226,6 +227,19 @@ def test_services_answer_while_the_api_server_is_down(namespace: str, whole: Clu
     assert who_answers(f"http://{service}/") == everyone
     whole.start_api()
     whole.wait_until_ready("node-1")
+
+
+@pytest.mark.exclusive
+@pytest.mark.nightly
+def test_an_outage_of_the_api_server_makes_no_healthy_node_lost(whole: Cluster):
+    before = whole.nodes_lost()
+    longer_than_the_grace_period = 20
+    for _ in range(4):
+        whole.stop_api()
+        time.sleep(longer_than_the_grace_period)
+        whole.start_api()
+        time.sleep(longer_than_the_grace_period)
+    assert whole.nodes_lost() == before
 
 
 @pytest.mark.exclusive

@@ -31,14 +31,19 @@ class Clients:
     """Producers and readers that go on whatever happens, and note what they see."""
 
     def __init__(self, installation: Installation, producers: int = 4, readers: int = 2) -> None:
-        self.installation = installation
         self.history = History()
         self.failures: list[str] = []
+        #: Of successful and failed puts.
         self.slowest_seconds = 0.0
+        #: The name of the latest fault.
+        self.fault = "none"
         self._no_more_puts = threading.Event()
         self._read_to_the_end = threading.Event()
-        self._producers = [threading.Thread(target=self._produce, args=(number,)) for number in range(producers)]
-        self._readers = [threading.Thread(target=self._read, args=(f"reader-{number}",)) for number in range(readers)]
+        # A client is made before the first fault, because that needs the API server.
+        self._producers = [threading.Thread(target=self._produce, args=(installation.kinesis(), it)) for it in range(producers)]
+        self._readers = [
+            threading.Thread(target=self._read, args=(installation.kinesis(), f"reader-{it}")) for it in range(readers)
+        ]
 
     def __enter__(self) -> Clients:
         for thread in (*self._producers, *self._readers):
@@ -53,8 +58,12 @@ class Clients:
         for thread in self._readers:
             thread.join()
 
-    def _produce(self, producer: int) -> None:
-        kinesis, count = self.installation.kinesis(), 0
+    def _note_failure(self, call: str, error: Exception) -> None:
+        """With the time in UTC, as the logs of the cluster have it."""
+        self.failures.append(f"{time.strftime('%H:%M:%S', time.gmtime())} {call}, after the fault '{self.fault}': {error}")
+
+    def _produce(self, kinesis, producer: int) -> None:
+        count = 0
         while not self._no_more_puts.is_set():
             key, data = f"k{producer}-{count % 16}", f"{producer}:{count}"
             count += 1
@@ -62,15 +71,15 @@ class Clients:
             try:
                 answer = kinesis.put_record(StreamName=STREAM, PartitionKey=key, Data=data)
             except Exception as error:  # noqa: BLE001  an SDK that gave up: the story is about it
-                self.failures.append(f"put: {error}")
+                self._note_failure("put", error)
                 continue
-            ended = time.monotonic()
-            self.slowest_seconds = max(self.slowest_seconds, ended - began)
+            finally:
+                ended = time.monotonic()
+                self.slowest_seconds = max(self.slowest_seconds, ended - began)
             self.history.put(Put(answer["ShardId"], int(answer["SequenceNumber"]), data, began, ended))
             time.sleep(0.02)
 
-    def _read(self, reader: str) -> None:
-        kinesis = self.installation.kinesis()
+    def _read(self, kinesis, reader: str) -> None:
         iterators: dict[str, str | None] = {}
         while True:
             is_last = self._read_to_the_end.is_set()
@@ -92,7 +101,7 @@ class Clients:
                     iterators[shard_id] = answer.get("NextShardIterator")
                     is_at_end &= at_tip and not records
             except Exception as error:  # noqa: BLE001
-                self.failures.append(f"read: {error}")
+                self._note_failure("read", error)
                 is_at_end = False
                 time.sleep(0.2)
             if is_last and is_at_end:
@@ -194,13 +203,14 @@ def run(installation: Installation, rounds: int, seed: int) -> dict:
     faults = Faults(installation, chance)
     done: collections.Counter[str] = collections.Counter()
     slowest: dict[str, float] = {}
+    nodes_lost = installation.cluster.nodes_lost()
     with Clients(installation) as clients:
         faults.until_whole()
         for _ in range(rounds):
             names = list(faults.all())
             chance.shuffle(names)
             for name in names:
-                clients.slowest_seconds = 0
+                clients.slowest_seconds, clients.fault = 0, name
                 faults.all()[name]()
                 faults.until_whole()
                 done[name] += 1
@@ -214,6 +224,8 @@ def run(installation: Installation, rounds: int, seed: int) -> dict:
         "puts": len(history.puts),
         "reads": len(history.reads),
         "failures": clients.failures,
+        # No fault lasts long enough for that. Failures beside a lost node point to the test cluster.
+        "nodesLost": max(0, installation.cluster.nodes_lost() - nodes_lost),
         "contradictions": check(history),
         "lost": [f"{put.shard} {put.number} {put.data}" for put in lost(history)],
         "staleSeconds": round(staleness(history), 3),

@@ -107,16 +107,22 @@ class Installation:
     def kinesis(self, endpoint: str | None = None, attempts: int | None = None):
         return self.client("kinesis", endpoint, attempts)
 
-    def client(self, service: str, endpoint: str | None = None, attempts: int | None = None):
-        """An unmodified SDK, with its default retries, at the Service's address unless told otherwise."""
+    def access(self) -> tuple[str, str, str]:
+        """The URL of the Service, the access key ID and the secret key."""
         secret = self.get("secret", "anabranch-credentials")["data"]
         address = self.get("service", "anabranch")["spec"]["clusterIP"]
+        access_key, secret_key = (base64.b64decode(secret[name]).decode() for name in ("accessKeyId", "secretAccessKey"))
+        return f"http://{address}", access_key, secret_key
+
+    def client(self, service: str, endpoint: str | None = None, attempts: int | None = None):
+        """An unmodified SDK, with its default retries, at the Service's address unless told otherwise."""
+        url, access_key, secret_key = self.access()
         return boto3.client(
             service,
-            endpoint_url=endpoint or f"http://{address}",
+            endpoint_url=endpoint or url,
             region_name="us-east-1",
-            aws_access_key_id=base64.b64decode(secret["accessKeyId"]).decode(),
-            aws_secret_access_key=base64.b64decode(secret["secretAccessKey"]).decode(),
+            aws_access_key_id=access_key,
+            aws_secret_access_key=secret_key,
             config=Config(read_timeout=20, connect_timeout=2, retries={"total_max_attempts": attempts} if attempts else None),
         )
 
@@ -180,7 +186,7 @@ def make_namespace(cluster: Cluster, name: str) -> None:
     cluster.kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")
 
 
-def release(cluster: Cluster, namespace: str, *more: str) -> Installation:
+def release(cluster: Cluster, namespace: str, *more: str, chart: Path = CHART) -> Installation:
     """The chart in one namespace, with more arguments of Helm's."""
     helm = [str(cluster.programs / "helm"), "--kubeconfig", str(cluster.kubectl.kubeconfig), "--namespace", namespace]
     # A cluster that was given has the image from a registry of its own: a file of values says which.
@@ -189,7 +195,7 @@ def release(cluster: Cluster, namespace: str, *more: str) -> Installation:
     # Nobody waits for a minute here until a pool is quiet, or for ten until a pod is given up.
     values += ["--set", "placement.rebalanceAfterSeconds=5,placement.replaceAfterSeconds=10"]
     installation = Installation(cluster, namespace, helm)
-    done = installation.run_helm("install", str(CHART), *values, *more)
+    done = installation.run_helm("install", str(chart), *values, *more)
     assert done.returncode == 0, done.stderr
     return installation
 
@@ -232,7 +238,8 @@ class Load:
             except Exception as error:  # noqa: BLE001  whatever it is, the story is about it
                 self.failures.append(error)
                 continue
-            self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
+            finally:
+                self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
             self.acknowledged.setdefault(key, []).append((int(answer["SequenceNumber"]), data))
             count += 1
             time.sleep(0.01)

@@ -12,7 +12,6 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -25,10 +24,6 @@ from cluster.state import State
 FAILURES = binaries.TESTS.parent / "target" / "cluster-failure"
 NODES = 3
 RUN_PREFIX = "anabranch-cluster-of-"
-
-
-#: The node controller looks at all nodes once in this time.
-NODE_MONITOR_SECONDS = 6
 
 
 class Cluster:
@@ -113,8 +108,7 @@ class Cluster:
         control_plane.stop_api(self.state)
 
     def start_api(self) -> None:
-        control_plane.start_api(self.state, self.programs)
-        lifecycle.wait_for_api(self.state, self.kubectl)
+        lifecycle.start_api(self.state, self.programs, self.kubectl)
 
     def make_whole(self) -> None:
         """After a test that may have failed half-way: everything runs, is connected and Ready."""
@@ -124,9 +118,13 @@ class Cluster:
         for each in self._state.nodes:
             self.start_node(each.name)
         lifecycle.wait_for_node(self._state, self.kubectl, *self._state.nodes)
-        # After an outage of the API server, the node controller first judges nodes by their old leases, and evicts pods.
-        time.sleep(NODE_MONITOR_SECONDS)
-        lifecycle.wait_for_node(self._state, self.kubectl, *self._state.nodes)
+
+    def nodes_lost(self) -> int:
+        """How often a node has become NotReady."""
+        selector = "reason=NodeNotReady,involvedObject.kind=Node"
+        return sum(
+            it.get("count", 1) for it in self.kubectl.get("events", "--all-namespaces", "--field-selector", selector)["items"]
+        )
 
     def wait_until_lost(self, name: str) -> None:
         lifecycle.wait_for_node(self.state, self.kubectl, self.state.node(name), ready=False)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Print the path of a Helm 3: the machine's, the one that was built for the cluster tests, or else one built from its Go
+# Print the path of a Helm 3: the machine's, that of the cluster tests, that of conda-forge, or else one built from its Go
 # module, once, into the cache.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -16,6 +16,10 @@ for helm in "$cache"/kubernetes-*/bin/helm "$cache/helm-$version/helm"; do
     exit 0
   fi
 done
+if prefix=$("$here/conda.sh" conda/helm-3.19.0 kubernetes-helm=3.19.0); then
+  echo "$prefix/bin/helm"
+  exit 0
+fi
 echo "setup: building Helm $version from its Go module, once (a minute or two)" >&2
 go=$("$here/go.sh")/go
 mkdir -p "$cache/helm-$version"

@@ -19,7 +19,7 @@ export CARGO_TARGET_DIR ?= $(ANABRANCH_CACHE)/target
 # `make setup` links Rust and Node.js here if it had to install them.
 export PATH := $(ANABRANCH_CACHE)/bin:$(PATH)
 
-# The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=release chooses it for any target.
+# The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=… on the command line wins.
 PROFILE = dev
 build nightly bench bench-replicated bench-pipes image dist: PROFILE = release
 export ANABRANCH_PROFILE = $(PROFILE)
@@ -116,7 +116,7 @@ autoscale-report: setup ## Compare the autoscaler with other rules and write its
 	@tests/autoscale/run $(if $(TRACES),--traces "$(abspath $(TRACES))") $(ARGS)
 
 .PHONY: cluster-up
-cluster-up: ## Start a Kubernetes cluster of three nodes on this machine (root; NODES=N; the first time takes 10 minutes)
+cluster-up: ## Start a Kubernetes cluster of three nodes on this machine (root; NODES=N)
 	@cd tests && python3 -m cluster up --nodes $(or $(NODES),3)
 
 .PHONY: cluster-down

@@ -1,0 +1,75 @@
+import software.amazon.awssdk.services.cloudwatch.CloudWatchAsyncClient;
+import software.amazon.awssdk.services.dynamodb.DynamoDbAsyncClient;
+import software.amazon.awssdk.services.kinesis.KinesisAsyncClient;
+import software.amazon.kinesis.common.ConfigsBuilder;
+import software.amazon.kinesis.common.InitialPositionInStream;
+import software.amazon.kinesis.common.InitialPositionInStreamExtended;
+import software.amazon.kinesis.common.KinesisClientUtil;
+import software.amazon.kinesis.coordinator.Scheduler;
+import software.amazon.kinesis.exceptions.KinesisClientLibException;
+import software.amazon.kinesis.leases.LeaseManagementConfig;
+import software.amazon.kinesis.lifecycle.events.InitializationInput;
+import software.amazon.kinesis.lifecycle.events.LeaseLostInput;
+import software.amazon.kinesis.lifecycle.events.ProcessRecordsInput;
+import software.amazon.kinesis.lifecycle.events.ShardEndedInput;
+import software.amazon.kinesis.lifecycle.events.ShutdownRequestedInput;
+import software.amazon.kinesis.metrics.MetricsLevel;
+import software.amazon.kinesis.processor.ShardRecordProcessor;
+import software.amazon.kinesis.processor.SingleStreamTracker;
+import software.amazon.kinesis.retrieval.KinesisClientRecord;
+import software.amazon.kinesis.retrieval.polling.PollingConfig;
+
+/** Reads the stream of its argument. Prints "checkpointed NUMBER" or "processed NUMBER" for each record. */
+public final class Consumer implements ShardRecordProcessor {
+    public static void main(String[] arguments) {
+        String stream = arguments[0];
+        KinesisAsyncClient kinesis = KinesisClientUtil.createKinesisAsyncClient(KinesisAsyncClient.builder());
+        var horizon = InitialPositionInStreamExtended.newInitialPosition(InitialPositionInStream.TRIM_HORIZON);
+        ConfigsBuilder configs = new ConfigsBuilder(
+                new SingleStreamTracker(stream, horizon),
+                stream + "-consumer",
+                kinesis,
+                DynamoDbAsyncClient.create(),
+                CloudWatchAsyncClient.create(),
+                "worker",
+                Consumer::new);
+        LeaseManagementConfig leases = configs.leaseManagementConfig();
+        // Otherwise the KCL asks the EC2 metadata address where it runs.
+        leases.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
+        new Scheduler(
+                        configs.checkpointConfig(),
+                        configs.coordinatorConfig(),
+                        leases,
+                        configs.lifecycleConfig(),
+                        configs.metricsConfig().metricsLevel(MetricsLevel.NONE),
+                        configs.processorConfig(),
+                        configs.retrievalConfig().retrievalSpecificConfig(new PollingConfig(stream, kinesis)))
+                .run();
+    }
+
+    @Override
+    public void processRecords(ProcessRecordsInput input) {
+        String outcome = "checkpointed";
+        try {
+            input.checkpointer().checkpoint();
+        } catch (KinesisClientLibException failure) {
+            failure.printStackTrace();
+            outcome = "processed";
+        }
+        for (KinesisClientRecord record : input.records()) {
+            System.out.println(outcome + " " + record.sequenceNumber());
+        }
+    }
+
+    @Override
+    public void initialize(InitializationInput input) {}
+
+    @Override
+    public void leaseLost(LeaseLostInput input) {}
+
+    @Override
+    public void shardEnded(ShardEndedInput input) {}
+
+    @Override
+    public void shutdownRequested(ShutdownRequestedInput input) {}
+}

@@ -1,0 +1,40 @@
+"""An application that uses the Kinesis Client Library, in a process of its own."""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+HERE = Path(__file__).parent
+
+
+class Consumer:
+    def __init__(self, installation, stream, folder):
+        self.installation, self.stream = installation, stream
+        self.output, self.log, libraries = folder / "kcl.out", folder / "kcl.log", folder / "classpath"
+        maven = ["mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "dependency:build-classpath"]
+        subprocess.run([*maven, f"-Dmdep.outputFile={libraries}"], cwd=HERE.parent / "api/java", check=True, timeout=900)
+        self.classpath = libraries.read_text()
+
+    def __enter__(self):
+        endpoint, access_key, secret_key = self.installation.access()
+        environment = {
+            **os.environ,
+            "AWS_ENDPOINT_URL": endpoint,
+            "AWS_REGION": "us-east-1",
+            "AWS_ACCESS_KEY_ID": access_key,
+            "AWS_SECRET_ACCESS_KEY": secret_key,
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+        command = ["java", "-Xmx512m", "-cp", self.classpath, HERE / "Consumer.java", self.stream]
+        with self.output.open("ab") as output, self.log.open("ab") as log:
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=log, env=environment)
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+    def numbers(self, outcome="processed|checkpointed"):
+        """The sequence numbers that all runs have printed, in their order."""
+        return [int(it) for it in re.findall(rf"^(?:{outcome}) (\d+)\n", self.output.read_text(), re.MULTILINE)]

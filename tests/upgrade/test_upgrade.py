@@ -1,0 +1,125 @@
+"""Upgrades a cluster from a release to this commit, under load, as docs/upgrading.md describes it.
+
+The CRDs belong to the whole cluster, so a run has a cluster of its own and upgrades from one release: that of
+ANABRANCH_UPGRADE_FROM, by default the latest.
+"""
+
+import os
+import subprocess
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from e2e.installation import CHART, Load, make_namespace, release
+from harness.server import binary
+from image import anabranch as image
+from upgrade.consumer import Consumer
+
+RELEASE = os.environ.get("ANABRANCH_UPGRADE_FROM", "743f1a3")
+#: The first release has neither lease tables nor pipes.
+HAS_CONSUMERS = RELEASE != "31664f8"
+STREAM, COPY = "orders", "orders-copy"
+THREE = {"replication": {"factor": 3}}
+
+pytestmark = pytest.mark.timeout(3600)
+
+
+@pytest.fixture
+def installation(cluster, monkeypatch):
+    """The release's own chart and binaries."""
+    built = subprocess.run([image.ROOT / "tools/setup/release.sh", RELEASE], check=True, stdout=subprocess.PIPE, text=True)
+    folder = Path(built.stdout.strip())
+    with monkeypatch.context() as patch:
+        patch.setattr(image, "name", lambda: f"localhost/anabranch:{RELEASE}")
+        cluster.load_image(RELEASE, lambda file: image.build(file, folder / "bin"))
+    cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
+    make_namespace(cluster, "anabranch")
+    return release(cluster, "anabranch", "--set-string", f"image.tag={RELEASE}", chart=folder / "source/charts/anabranch")
+
+
+def upgrade(installation):
+    """Returns when every pod runs this commit."""
+    done = installation.run_helm(
+        "upgrade", str(CHART), "--reset-then-reuse-values", "--set-string", f"image.tag={image.version()}"
+    )
+    assert done.returncode == 0, done.stderr
+
+    def is_upgraded(pod):
+        states = pod["status"].get("containerStatuses", [{}])
+        return pod["spec"]["containers"][0]["image"] == image.name() and all(state.get("ready") for state in states)
+
+    def are_all_upgraded():
+        pods = [pod for pod in installation.get("pods")["items"] if pod["status"]["phase"] != "Succeeded"]
+        sets = installation.get("statefulsets")["items"]
+        return all(map(is_upgraded, pods)) and all(it["status"].get("readyReplicas") == it["spec"]["replicas"] for it in sets)
+
+    installation.until("every pod runs the new image", are_all_upgraded, 900)
+
+
+def acknowledged(*loads):
+    return {record for load in loads for records in list(load.acknowledged.values()) for record in list(records)}
+
+
+def put_for_a_while(installation, load):
+    before = len(acknowledged(load))
+    installation.until("500 more puts are acknowledged", lambda: len(acknowledged(load)) >= before + 500, 120)
+
+
+def copied(installation):
+    return Counter(data for records in installation.records(COPY).values() for _, data in records)
+
+
+def upgrade_under_load(installation, load):
+    put_for_a_while(installation, load)
+    upgrade(installation)
+    put_for_a_while(installation, load)
+    print(f"from {RELEASE}: {len(acknowledged(load))} puts, {len(load.failures)} failed, slowest {load.slowest_seconds:.2f} s")
+
+
+@pytest.mark.skipif(HAS_CONSUMERS, reason="the test with consumers covers it")
+def test_no_put_fails_and_no_record_is_lost(installation):
+    installation.stream(STREAM, 1, **THREE)
+    with Load(installation, STREAM) as load:
+        installation.kubectl("scale", f"datastream/{STREAM}", "--replicas=2")
+        installation.until("2 shards", lambda: installation.has_shards(STREAM, 2), 120)
+        upgrade_under_load(installation, load)
+        installation.kubectl("scale", f"datastream/{STREAM}", "--replicas=3")
+        installation.until("3 shards", lambda: installation.has_shards(STREAM, 3), 120)
+    load.check()
+
+
+@pytest.mark.skipif(not HAS_CONSUMERS, reason="the release has neither lease tables nor pipes")
+def test_no_put_fails_and_consumers_keep_their_positions(installation, tmp_path):
+    installation.stream(STREAM, 2, **THREE)
+    installation.stream(COPY, 2, **THREE)
+    installation.pipe("copy", {"stream": STREAM, "to": {"stream": {"name": COPY}}})
+    kinesis = installation.kinesis()
+    early = {f"early-{number}" for number in range(100)}
+    put = kinesis.put_records(StreamName=STREAM, Records=[{"PartitionKey": data, "Data": data} for data in early])
+    early_numbers = {int(record["SequenceNumber"]) for record in put["Records"]}
+    consumer = Consumer(installation, STREAM, tmp_path)
+
+    with consumer:
+        installation.until(
+            "the KCL has its first checkpoints", lambda: early_numbers <= set(consumer.numbers("checkpointed")), 300
+        )
+        installation.until("the pipe has delivered the first records", lambda: early <= set(copied(installation)), 120)
+        with Load(installation, STREAM) as load:
+            upgrade_under_load(installation, load)
+        numbers = {number for number, _ in acknowledged(load)}
+        installation.until("the KCL has read everything", lambda: numbers <= set(consumer.numbers()), 300)
+    load.check()
+
+    # A new process knows its positions from the lease table alone.
+    checkpointed, printed = set(consumer.numbers("checkpointed")), len(consumer.numbers())
+    last = int(kinesis.put_record(StreamName=STREAM, PartitionKey="last", Data="last")["SequenceNumber"])
+    with consumer:
+        installation.until("the KCL continues", lambda: last in consumer.numbers(), 300)
+    assert not checkpointed & set(consumer.numbers()[printed:])
+    assert Counter(number for number in consumer.numbers() if number in early_numbers) == Counter(early_numbers)
+
+    expected = {data for _, data in acknowledged(load)} | {"last"}
+    installation.until("the pipe has delivered everything", lambda: expected <= set(copied(installation)), 300)
+    # A pipe delivers at least once, but it repeats only what came after its last checkpoint.
+    assert {data: count for data, count in copied(installation).items() if data in early} == dict.fromkeys(early, 1)

@@ -200,6 +200,43 @@ def test_a_folder_with_the_name_of_the_new_log_is_left_alone(old):
     assert_refuses(old, "move that file or folder away")
 
 
+def test_a_link_in_the_place_of_the_old_store_is_left_alone(old, tmp_path):
+    rocks = old.data_dir / "rocks"
+    rocks.symlink_to(shutil.move(rocks, tmp_path / "elsewhere"))
+    assert_refuses(old, "make it a plain folder")
+
+
+def test_a_mount_in_the_place_of_the_old_store_is_left_alone(old):
+    rocks = old.data_dir / "rocks"
+    if os.geteuid() != 0 or subprocess.run(["mount", "--bind", rocks, rocks]).returncode != 0:
+        pytest.skip("mounting a file system needs root")
+    try:
+        assert_refuses(old, "make it a plain folder")
+    finally:
+        subprocess.run(["umount", "--lazy", rocks], check=True)
+    assert_migrates(old)
+
+
+@pytest.mark.parametrize("flag", ["--manifests", "--encryption-keys", "--account-id"])
+def test_a_wrong_setting_is_reported_before_the_migration(old, flag):
+    old.extra_args.append(f"{flag}=/wrong-setting")
+    assert_refuses(old, "/wrong-setting")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="a PID namespace needs root")
+def test_the_first_process_of_a_container_stops_during_the_migration(old, monkeypatch):
+    with monkeypatch.context() as patch:
+        command = ["unshare", "--pid", "--fork", "--kill-child", *old.command()]
+        patch.setattr(old, "command", lambda: command)
+        patch.setattr(old, "env", {**old.env, "ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-migration-before-verify=pause"})
+        old.spawn()
+    k.eventually(lambda: "migration progress" in old.log() and old.admin_status("/healthz") == 200, what="the copy")
+    parent = old.process.pid
+    os.kill(int(Path(f"/proc/{parent}/task/{parent}/children").read_text()), signal.SIGTERM)
+    assert old.process.wait(30) == 0
+    assert_migrates(old)
+
+
 def test_check_reads_format_1_and_does_not_migrate_it(old):
     before = json.loads(check(old).stdout)
     assert before["logBytes"] > 9_000_000 and before["damaged"] == []

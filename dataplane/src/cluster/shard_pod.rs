@@ -51,10 +51,11 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     anabranch_store::failpoints::arm_from_environment()?;
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
+    // Before the store is opened: a migration cannot be undone.
+    let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
     let (directory, storage) = (&options.data_dir, &options.storage);
     let store = open_store(directory, storage, &store_metrics, options.admin_listen).await?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
     let limits = limits(&options.limits);
     let manifest = open_shard_manifest(Arc::clone(&store)).await?;
     let own = ReplicaId {
@@ -135,10 +136,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     peers.leave().await;
     served.registry.transfer_leadership().await;
     stop_requests.cancel();
-    if tokio::time::timeout(options.shutdown_grace, serving)
-        .await
-        .is_err()
-    {
+    let finished = tokio::time::timeout(options.shutdown_grace, serving).await;
+    if finished.is_err() {
         warn!("calls did not finish within the grace period");
     }
     stop_background.cancel();

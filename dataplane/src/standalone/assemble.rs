@@ -45,13 +45,19 @@ pub(crate) struct Components {
 pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Components> {
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
+    // Before the store is opened: a migration cannot be undone.
+    let account = account(&options.account_id, &options.region)?;
+    let given_keys = options.encryption_keys.as_deref().map(KeyFile::read);
+    let given_keys = given_keys.transpose()?;
     let (directory, storage) = (&options.data_dir, &options.storage);
     let store = open_store(directory, storage, &store_metrics, options.admin_listen).await?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
-    let keys = Arc::new(open_keys(options, &*entropy)?);
+    let keys = Arc::new(match given_keys {
+        Some(keys) => keys,
+        None => KeyFile::read_or_create(&directory.join("encryption-keys.yaml"), &*entropy)?,
+    });
     let limits = limits::limits(&options.limits);
-    let account = account(&options.account_id, &options.region)?;
     let restore = restore_tables(&account, options.tables.table_bytes_max);
     let catalog = LocalCatalog::open(
         Arc::clone(&store),
@@ -153,13 +159,6 @@ fn hint(error: &StoreError) -> &'static str {
         }
         _ => "",
     }
-}
-
-fn open_keys(options: &StandaloneOptions, entropy: &dyn Entropy) -> anyhow::Result<KeyFile> {
-    Ok(match &options.encryption_keys {
-        Some(path) => KeyFile::read(path)?,
-        None => KeyFile::read_or_create(&options.data_dir.join("encryption-keys.yaml"), entropy)?,
-    })
 }
 
 pub(crate) fn account(id: &str, region: &str) -> anyhow::Result<Account> {

@@ -12,8 +12,6 @@ pub(crate) mod scrubbing;
 pub(crate) mod series_gc;
 pub(crate) mod serve;
 
-use std::path::Path;
-
 use anabranch_catalog::manifests;
 use anabranch_crds::Manifests;
 use anabranch_process::{logging, stop_signal};
@@ -27,12 +25,15 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
     logging::install(&options.log)?;
     // Fail-points are active only if a test sets their two environment variables.
     anabranch_store::failpoints::arm_from_environment()?;
+    // Before the store is opened: a migration cannot be undone.
+    let manifests = options.manifests.as_deref().map(Manifests::read);
+    let manifests = manifests.transpose().context("read the manifests")?;
     let components = assemble::assemble(&options).await.context("start")?;
     let server = serve::RunningServer::start(&options, &components).await?;
-    let manifests = match &options.manifests {
-        Some(directory) => apply_manifests(directory, &components).await?,
-        None => Manifests::default(),
-    };
+    if let Some(manifests) = &manifests {
+        apply_manifests(manifests, &components).await?;
+    }
+    let manifests = manifests.unwrap_or_default();
     server.run_pipes(&options, &manifests).await?;
     let desired_streams = manifests.streams;
     if options.autoscaling {
@@ -49,12 +50,11 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads the manifests in `directory`, and creates and updates their streams.
+/// Creates and updates the streams of the manifests.
 async fn apply_manifests(
-    directory: &Path,
+    found: &Manifests,
     components: &assemble::Components,
-) -> anyhow::Result<Manifests> {
-    let found = Manifests::read(directory).context("read the manifests")?;
+) -> anyhow::Result<()> {
     for skipped in &found.skipped {
         warn!(location = %skipped.location, kind = skipped.kind, "manifest skipped: not a DataStream or a Pipe");
     }
@@ -66,5 +66,5 @@ async fn apply_manifests(
     manifests::apply(&applier, &found.streams)
         .await
         .context("apply the manifests")?;
-    Ok(found)
+    Ok(())
 }

@@ -67,16 +67,6 @@ pub enum StoreError {
         /// The newest format that this release reads.
         supported: u32,
     },
-    /// The data directory was written by an older release, whose data this one cannot read.
-    #[error(
-        "{} has data format {found}, and this release needs {supported}: start with an empty directory, or with the older release",
-        path.display()
-    )]
-    OlderFormat {
-        path: PathBuf,
-        found: u32,
-        supported: u32,
-    },
     /// Stored bytes passed their checksum, but this release cannot decode them. They are not damage: never cut or replace them.
     #[error(
         "{what} has a format that this release cannot read: {detail}. Start the release that wrote it"

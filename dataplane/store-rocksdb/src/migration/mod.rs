@@ -15,6 +15,7 @@ mod format1;
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anabranch_store::{DiskFault, StoreError, failpoints};
@@ -34,6 +35,8 @@ const STAGING: &str = "migration-1-to-2";
 const SOURCE: &str = "SOURCE";
 /// In [`STAGING`]: the old `rocks/`, after the switch.
 const OLD_ROCKS: &str = "old-rocks";
+/// A name that RocksDB does not use.
+const NO_FILE: &str = "no-such-file";
 
 // The fail-points, in order. `tests/releases` reads their names from this file.
 const BEFORE_SOURCE: &str = "store-migration-before-source";
@@ -99,13 +102,7 @@ pub(crate) fn open(dir: &Path, options: &RocksOptions) -> Result<DataDir, StoreE
 
 /// Leaves a durable and verified copy of the old store in `staging`.
 fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(), StoreError> {
-    if data_dir.log_path().symlink_metadata().is_ok() {
-        return Err(StoreError::NotADataDirectory {
-            path: data_dir.path().to_owned(),
-            detail: format!("format 2 needs the name `{LOG}` in it: move that file or folder away")
-                .into(),
-        });
-    }
+    check_layout(data_dir)?;
     let old = OldStore::open(data_dir)?;
     let size = old.size()?;
     // If the old release ran after an interrupted migration, the copy is out of date.
@@ -144,6 +141,28 @@ fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(
     sync_directory(data_dir.path())
 }
 
+/// Fails if the switch could not move the folders. It must not find that out itself, because it has no way back.
+fn check_layout(data_dir: &DataDir) -> Result<(), StoreError> {
+    let rocks = data_dir.rocks_path();
+    // rename(2) compares the mounts before it looks for the file, so this moves nothing and also finds a bind mount.
+    let probe = fs::rename(rocks.join(NO_FILE), data_dir.path().join(NO_FILE));
+    let is_mounted = probe.is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices);
+    let detail = if data_dir.log_path().symlink_metadata().is_ok() {
+        format!("format 2 needs the name `{LOG}` in it: move that file or folder away")
+    } else if is_mounted || rocks.is_symlink() {
+        format!(
+            "`{ROCKS}` is a mount point or a symbolic link, and format 2 keeps the records beside it: make it a plain \
+             folder, and mount or link the whole data directory instead"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(StoreError::NotADataDirectory {
+        path: data_dir.path().to_owned(),
+        detail: detail.into(),
+    })
+}
+
 /// An upper estimate of the size of the new store.
 fn copy_bytes_max(size: format1::Size, options: &RocksOptions) -> u64 {
     let overhead = size.entries.saturating_mul(ENTRY_OVERHEAD_BYTES);
@@ -162,18 +181,18 @@ fn check_space(needed_bytes: u64, free_bytes: u64) -> Result<(), StoreError> {
         fault: DiskFault::NoSpace,
         detail: format!(
             "the copy needs {needed} MiB, and {free} MiB are free: enlarge the volume, or start the previous release and \
-             shorten the retention period"
+             delete streams"
         )
         .into(),
     })
 }
 
-/// The size of all files below `path`. What cannot be read counts as empty.
+/// The disk space of all files below `path`, with what they have preallocated. What cannot be read counts as empty.
 fn file_bytes(path: &Path) -> u64 {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let size = |entry: fs::DirEntry| match entry.metadata() {
         Ok(found) if found.is_dir() => file_bytes(&entry.path()),
-        Ok(found) => found.len(),
+        Ok(found) => found.blocks() * 512,
         Err(_) => 0,
     };
     entries.map(size).sum()

@@ -46,7 +46,7 @@ def test_accepts_a_live_link(tmp_path: Path, link: str) -> None:
         ('<img src="missing.svg">', "leads to no file"),
         ("[a](raft.md#missing)", "names an anchor"),
         ("[a](#missing)", "names an anchor"),
-        ("[a](../../README.md)", "leaves the book"),
+        ("[a](../README.md)", "leaves the book"),
         ("`tests/missing.py`", "does not exist"),
     ],
 )

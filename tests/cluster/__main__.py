@@ -118,7 +118,7 @@ def _parser() -> argparse.ArgumentParser:
         ("start-node", "switch it on again"),
     ):
         commands.add_parser(name, help=text).add_argument("node", metavar="NODE")
-    commands.add_parser("stop-api", help="end the API server and the controller manager; the nodes go on")
+    commands.add_parser("stop-api", help="end the control plane, except etcd; the nodes go on")
     commands.add_parser("start-api", help="start them again")
     return parser
 

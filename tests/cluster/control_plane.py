@@ -60,6 +60,8 @@ def start_api(state: State, binaries: Path) -> None:
         f"--service-cluster-ip-range={addresses.services}",
         "--authorization-mode=Node,RBAC",
         "--enable-admission-plugins=NodeRestriction",
+        # Copies the zone of a node to its pods. The default since Kubernetes 1.35.
+        "--feature-gates=PodTopologyLabelsAdmission=true",
         "--allow-privileged",
         f"--default-not-ready-toleration-seconds={EVICTION_SECONDS}",
         f"--default-unreachable-toleration-seconds={EVICTION_SECONDS}",
@@ -71,10 +73,10 @@ def stop_api(state: State) -> None:
 
     The controller manager stops too. Otherwise it would judge the nodes by the leases from before the outage, until its watches
     end their backoff. With NODE_GRACE, that makes healthy nodes NotReady, takes their pods out of the Services and evicts them.
-    A new controller manager gives each node the whole grace period.
+    A new controller manager gives each node the whole grace period. The scheduler would leave new pods Pending for as long.
     """
-    processes.kill(state, "kube-controller-manager")
-    processes.kill(state, API)
+    for name in ("kube-scheduler", "kube-controller-manager", API):
+        processes.kill(state, name)
 
 
 def start_controllers(state: State, binaries: Path) -> None:

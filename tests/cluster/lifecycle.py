@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 import time
@@ -74,6 +75,19 @@ def wait_for_node(state: State, kubectl: Kubectl, *nodes: node.Node, ready: bool
         log = state.log(f"{each.name}-kubelet")
         sentence = f"{each.name} is {'Ready' if ready else 'lost'}; see {log}"
         kubectl.until(sentence, lambda each=each: (node_status(kubectl, each.name) == "True") is ready)
+
+
+def wait_for_kubelets(state: State, kubectl: Kubectl) -> None:
+    """Until each kubelet sees a new pod. After an outage of the API server, its watch waits up to two backoffs of a minute."""
+    pods = []
+    for each in state.nodes:
+        container = {"name": "pause", "image": images.PAUSE, "imagePullPolicy": "Never"}
+        spec = {"nodeName": each.name, "containers": [container], "automountServiceAccountToken": False}
+        pods.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "canary-"}, "spec": spec})
+    manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": pods})
+    names = kubectl("create", "--namespace", "kube-system", "--filename", "-", "--output", "name", stdin=manifest).split()
+    kubectl("wait", "--namespace", "kube-system", "--for=jsonpath={.status.startTime}", "--timeout=180s", *names)
+    kubectl("delete", "--namespace", "kube-system", "--wait=false", *names)
 
 
 def node_status(kubectl: Kubectl, name: str) -> str:

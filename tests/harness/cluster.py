@@ -118,6 +118,7 @@ class Cluster:
         for each in self._state.nodes:
             self.start_node(each.name)
         lifecycle.wait_for_node(self._state, self.kubectl, *self._state.nodes)
+        lifecycle.wait_for_kubelets(self._state, self.kubectl)
 
     def nodes_lost(self) -> int:
         """How often a node has become NotReady."""

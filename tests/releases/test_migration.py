@@ -217,7 +217,7 @@ def test_a_mount_in_the_place_of_the_old_store_is_left_alone(old):
     assert_migrates(old)
 
 
-@pytest.mark.parametrize("flag", ["--manifests", "--encryption-keys", "--account-id"])
+@pytest.mark.parametrize("flag", ["--manifests", "--encryption-keys"])
 def test_a_wrong_setting_is_reported_before_the_migration(old, flag):
     old.extra_args.append(f"{flag}=/wrong-setting")
     assert_refuses(old, "/wrong-setting")

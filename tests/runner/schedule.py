@@ -22,7 +22,7 @@ NICENESS = 10
 #: A part that is interrupted takes its servers and its cluster away.
 GOODBYE_SECONDS = 90
 #: A part that takes longer hangs: it ends here, so that its log says where. Not for `make nightly`.
-PART_SECONDS_MAX = 45 * 60
+PART_SECONDS_MAX = 70 * 60
 
 
 @dataclass

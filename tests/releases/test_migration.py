@@ -223,20 +223,6 @@ def test_a_wrong_setting_is_reported_before_the_migration(old, flag):
     assert_refuses(old, "/wrong-setting")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="a PID namespace needs root")
-def test_the_first_process_of_a_container_stops_during_the_migration(old, monkeypatch):
-    with monkeypatch.context() as patch:
-        command = ["unshare", "--pid", "--fork", "--kill-child", *old.command()]
-        patch.setattr(old, "command", lambda: command)
-        patch.setattr(old, "env", {**old.env, "ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-migration-before-verify=pause"})
-        old.spawn()
-    k.eventually(lambda: "migration progress" in old.log() and old.admin_status("/healthz") == 200, what="the copy")
-    parent = old.process.pid
-    os.kill(int(Path(f"/proc/{parent}/task/{parent}/children").read_text()), signal.SIGTERM)
-    assert old.process.wait(30) == 0
-    assert_migrates(old)
-
-
 def test_check_reads_format_1_and_does_not_migrate_it(old):
     before = json.loads(check(old).stdout)
     assert before["logBytes"] > 9_000_000 and before["damaged"] == []

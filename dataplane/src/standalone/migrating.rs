@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_net::{ClientTimeouts, Connections};
-use anabranch_process::{Admin, stop_signal};
+use anabranch_process::Admin;
 use anabranch_store::StoreError;
 use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use anyhow::Context;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
 
 use super::serve::{ADMIN_CONNECTIONS_MAX, bind};
 
@@ -42,13 +41,6 @@ pub(super) async fn open_and_answer_probes(
         let _stop_serving = stop.drop_guard();
         RocksStore::open(&directory, &options)
     });
-    tokio::select! {
-        () = serving => {}
-        // The default action of a signal ends every process but the first of a container.
-        Ok(signal) = stop_signal(), if std::process::id() == 1 => {
-            info!(signal, "stopping: the next start continues the migration");
-            std::process::exit(0);
-        }
-    }
+    serving.await;
     opening.await.context("migrate the data directory")
 }

@@ -70,7 +70,7 @@ def writes_go(server: Server, stream: str) -> bool:
 
 def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself(server, small_disk, new_stream, journal):
     kept, filler = new_stream(server, 1), new_stream(server, 1)
-    load = Load(server, kept, journal, producers=2).start()
+    load = Load(server, kept, journal, producers=2).start().wait_acked(20)
     time.sleep(0.5)
     load.stop()
     refusal = fill(server, filler)
@@ -88,7 +88,7 @@ def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself(server, 
 
 def test_a_disk_filled_by_somebody_else_recovers_when_they_leave(server, small_disk, new_stream, journal):
     stream = new_stream(server, 1)
-    load = Load(server, stream, journal, producers=2).start()
+    load = Load(server, stream, journal, producers=2).start().wait_acked(20)
     time.sleep(0.5)
     ballast = small_disk / "ballast"
     with open(ballast, "wb") as file:
@@ -142,7 +142,7 @@ def new_stream_when_there_is_space(server: Server) -> str:
 
 def test_a_restart_on_a_full_disk_serves_reads(server, small_disk, new_stream, journal):
     kept, filler = new_stream(server, 1), new_stream(server, 1)
-    load = Load(server, kept, journal, producers=2).start()
+    load = Load(server, kept, journal, producers=2).start().wait_acked(20)
     time.sleep(0.5)
     load.stop()
     fill(server, filler)

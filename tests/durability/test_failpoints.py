@@ -96,7 +96,7 @@ def test_dying_at_each_step_of_the_first_start(server, point, new_stream):
 def test_dying_at_each_step_of_a_later_start(server, journal, new_stream, point):
     server.start()
     stream = new_stream(server)
-    load = Load(server, stream, journal).start()
+    load = Load(server, stream, journal).start().wait_acked(20)
     time.sleep(0.5)
     server.kill()
     load.stop()
@@ -117,7 +117,7 @@ def test_dying_while_stopping(server, journal, new_stream, point):
     arm(server, f"{point}=return(abort)")
     server.start()
     stream = new_stream(server)
-    load = Load(server, stream, journal).start()
+    load = Load(server, stream, journal).start().wait_acked(20)
     time.sleep(0.5)
     server.stop()
     load.stop()
@@ -131,7 +131,7 @@ def test_dying_while_a_stream_is_deleted(server, journal, new_stream, point):
     """Deleting a stream releases its space; the streams beside it must not notice."""
     server.start()
     kept, deleted = new_stream(server), new_stream(server)
-    load = Load(server, kept, journal, producers=2).start()
+    load = Load(server, kept, journal, producers=2).start().wait_acked(20)
     time.sleep(0.5)
     load.stop()
     kinesis = k.client(server)

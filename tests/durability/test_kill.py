@@ -28,7 +28,7 @@ def test_what_was_acknowledged_survives_many_kills(server, journal, chance, new_
 def test_a_kill_while_starting_harms_nothing(server, journal, chance, new_stream):
     server.start()
     stream = new_stream(server, 2)
-    load = Load(server, stream, journal).start()
+    load = Load(server, stream, journal).start().wait_acked(20)
     time.sleep(1)
     server.kill()
     load.stop()
@@ -137,7 +137,7 @@ def test_a_stop_is_graceful(server, journal, new_stream):
     subscription = kinesis.subscribe_to_shard(
         ConsumerARN=consumer, ShardId="shardId-000000000000", StartingPosition={"Type": "LATEST"}
     )["EventStream"]
-    load = Load(server, stream, journal).start()
+    load = Load(server, stream, journal).start().wait_acked(20)
     time.sleep(0.5)
     assert server.stop() == 0
     load.stop()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import struct
 import subprocess
-import time
 from pathlib import Path
 
 import pytest
@@ -36,8 +35,7 @@ def killed(server, journal, new_stream):
     """A server killed under load, with the newest segment of its log."""
     server.start()
     stream = new_stream(server, 2)
-    load = Load(server, stream, journal).start()
-    time.sleep(1)
+    load = Load(server, stream, journal).start().wait_acked(1000)
     server.kill()
     load.stop()
     return server, stream, max((server.data_dir / "log").glob("*.segment"))

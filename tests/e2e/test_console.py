@@ -79,7 +79,9 @@ def test_a_kubernetes_token_allows_what_its_roles_allow(installation: Installati
 def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: Installation) -> None:
     installation.stream("loaded", 1, replication={"factor": 3})
     secret = installation.get("secret", "anabranch-credentials")["data"]
-    kinesis, address = installation.kinesis(), installation.gateways()[0]["status"]["podIP"]
+    address = installation.gateways()[0]["status"]["podIP"]
+    # A gateway learns of a new leader only from its own calls, so the puts go through the one that is asked.
+    kinesis = installation.kinesis(f"http://{address}:4567")
     key = {name: base64.b64decode(secret[name]).decode() for name in ("accessKeyId", "secretAccessKey")}
     body = {"AccessKeyId": key["accessKeyId"], "SecretAccessKey": key["secretAccessKey"]}
     cookie = call(address, "session", body)[2]

@@ -118,8 +118,8 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         None
     }
 
-    /// The pod that leads the shard, as far as this process knows. `None` on a single server.
-    fn leader(&self, _shard: &Shard) -> Option<PodName> {
+    /// Asks the replicas which pod leads the shard. `None` if they do not agree, and on a single server.
+    async fn leader(&self, _stream: &Stream, _shard: &Shard) -> Option<PodName> {
         None
     }
 

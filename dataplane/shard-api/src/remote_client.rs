@@ -473,8 +473,8 @@ impl ShardClient for RemoteShards {
         self.sketch_of(shard, now).await
     }
 
-    fn leader(&self, shard: &Shard) -> Option<PodName> {
-        self.leader_of(shard)
+    async fn leader(&self, stream: &Stream, shard: &Shard) -> Option<PodName> {
+        self.observed_leader(stream, shard).await
     }
 }
 

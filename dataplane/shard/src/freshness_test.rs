@@ -57,3 +57,22 @@ async fn without_a_confirmed_leader_reads_may_be_behind() {
     let high_watermark = cluster.shards.high_watermark(&cluster.stream, &shard).await;
     assert_eq!(high_watermark.expect("a high watermark").next_ordinal, 0);
 }
+
+#[tokio::test]
+async fn the_leader_is_observed_and_not_presumed() {
+    let cluster = connected(3, Limits::unlimited(), |_, _| true).await;
+    let shard = replicated(&cluster).await;
+    appended(cluster.append(&shard, &["a"], 1).await);
+    let [leader, follower, _] = &shard.replicas[..] else {
+        panic!("three replicas")
+    };
+    cluster
+        .logs
+        .note_leader(&shard, leader, Some(follower.clone()));
+    let observed = cluster.logs.leader(&cluster.stream, &shard).await;
+    assert_eq!(observed.as_ref(), Some(leader));
+
+    let cut_off = connected(3, Limits::unlimited(), |_, _| false).await;
+    let shard = replicated(&cut_off).await;
+    assert_eq!(cut_off.logs.leader(&cut_off.stream, &shard).await, None);
+}

@@ -44,7 +44,7 @@ pub async fn describe_shard(
         Some(sketch) => hot_keys(sources, stream, shard, sketch, may_read).await,
         None => Vec::new(),
     };
-    let leader = sources.shards.leader(shard);
+    let leader = sources.shards.leader(stream, shard).await;
     let replicas = shard.replicas.iter().map(|pod| Replica {
         pod_name: pod.as_str().to_owned(),
         is_leader: leader.as_ref() == Some(pod),

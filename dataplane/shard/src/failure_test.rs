@@ -128,6 +128,17 @@ async fn records_are_readable_only_when_durable() {
 }
 
 #[tokio::test]
+async fn replicated_state_is_written_on_a_low_disk() {
+    let disk = FaultyStore::new();
+    let world = world(&disk);
+    let shard = open(&world.registry());
+    disk.set(DiskMode::LowSpace);
+    let appended = shard.append_at(0, records(&["lease"])).await;
+    appended.expect("it appends");
+    assert_eq!(all_texts(&shard).await, ["lease"]);
+}
+
+#[tokio::test]
 async fn low_disk_space_refuses_only_appends() {
     let disk = FaultyStore::new();
     let world = world(&disk);

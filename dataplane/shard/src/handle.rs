@@ -63,6 +63,8 @@ impl ShardHandle {
 
     /// Appends records if the first one gets the ordinal `first_ordinal`. Otherwise fails with
     /// [`PositionTaken`](AppendError::PositionTaken): the caller has not seen all records of the shard.
+    ///
+    /// This is how replicated state is written, so it may use a part of the disk reserve.
     pub async fn append_at(
         self: &Arc<Self>,
         first_ordinal: u64,
@@ -81,7 +83,10 @@ impl ShardHandle {
             return Err(AppendError::TooLarge);
         }
         // The store must refuse before the append gets a position in the log. A later refusal would leave a gap.
-        let admitted = self.shared.store.admits(bytes);
+        let admitted = match first_ordinal {
+            Some(_) => self.shared.store.admits_state(bytes),
+            None => self.shared.store.admits(bytes),
+        };
         admitted.map_err(|error| Failure::Log(LogError::Store(error)))?;
         let permit = Permit::reserve(&self.budget, &self.shared.budget, bytes)?;
         let (reply, result) = Reply::channel();

@@ -11,6 +11,8 @@ use crate::keys::LogKey;
 pub enum DiskFault {
     /// No space left or quota exceeded. The store recovers when there is space again.
     NoSpace,
+    /// The process or the system has no file descriptors or no memory left. The store recovers when there are some again.
+    Exhausted,
     /// The file system is read-only.
     ReadOnly,
     /// Any other input or output error.
@@ -52,6 +54,13 @@ pub enum StoreError {
         /// Error text of RocksDB.
         detail: Arc<str>,
     },
+    /// A file is damaged or missing, and going on without it would change or lose data. Nothing was changed.
+    #[error("corrupt data directory: {} {detail}", file.display())]
+    NeedsRepair {
+        file: PathBuf,
+        /// What is wrong with the file, and what a repair does.
+        detail: Arc<str>,
+    },
     /// Another process has the data directory open.
     #[error("{} is in use by {}", path.display(), owner(*pid))]
     Locked {
@@ -77,6 +86,14 @@ pub enum StoreError {
     NotADataDirectory { path: PathBuf, detail: Arc<str> },
 }
 
+/// Why a store has stopped writing.
+#[derive(Clone, Debug)]
+pub struct Unwritable {
+    pub error: StoreError,
+    /// Whether a new process could write. If not, a restart would only end the reads too.
+    pub needs_restart: bool,
+}
+
 fn place(entry: Option<LogKey>) -> String {
     let text = |key: LogKey| format!(", entry {} of shard {}", key.index, key.shard);
     entry.map(text).unwrap_or_default()
@@ -94,7 +111,7 @@ impl StoreError {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Overloaded { .. } | Self::StorageLow { .. } => true,
-            Self::Disk { fault, .. } => *fault == DiskFault::NoSpace,
+            Self::Disk { fault, .. } => matches!(fault, DiskFault::NoSpace | DiskFault::Exhausted),
             _ => false,
         }
     }

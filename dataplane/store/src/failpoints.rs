@@ -5,7 +5,7 @@
 //! `ANABRANCH_FAILPOINTS=1`, a fail-point costs one relaxed load, and the `FAILPOINTS` variable is ignored.
 //!
 //! `FAILPOINTS` has the syntax of the `fail` crate (`name=[p%][n*]action;…`). The argument of a `return` action selects
-//! the effect: `abort` aborts the process, `enospc` and `eio` return the corresponding disk error.
+//! the effect: `abort` aborts the process, `enospc`, `emfile` and `eio` return the corresponding disk error.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -107,6 +107,7 @@ pub fn pass(name: &'static str) -> Result<(), StoreError> {
         None => Ok(()),
         Some("abort") => std::process::abort(),
         Some("enospc") => Err(failure(name, DiskFault::NoSpace)),
+        Some("emfile") => Err(failure(name, DiskFault::Exhausted)),
         Some(_) => Err(failure(name, DiskFault::Io)),
     }
 }

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Family {
-    /// Log entries by `(shard, index)`: large values, written once, deleted from the front. Uses blob files.
+    /// Log entries by `(shard, index)`: large values, written once, deleted from the front.
     Log = 1,
     /// A few small values for each Raft group: vote, committed and purged positions.
     Raft = 2,

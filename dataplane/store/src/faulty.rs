@@ -22,7 +22,7 @@ pub enum DiskMode {
     Blocks,
     /// Like `Blocks`, but only for sets with log entries. Votes are written.
     BlocksEntries,
-    /// Refuses write sets because free space is low.
+    /// Admits only the state of consumers, because free space is low.
     LowSpace,
 }
 
@@ -112,6 +112,10 @@ impl Store for FaultyStore {
                 reserve_bytes: 2,
             });
         }
+        self.inner.admits(bytes)
+    }
+
+    fn admits_state(&self, bytes: usize) -> Result<(), StoreError> {
         self.inner.admits(bytes)
     }
 

@@ -23,7 +23,7 @@ mod usage;
 mod write_set;
 
 pub use blocking::run_blocking;
-pub use error::{DiskFault, StoreError};
+pub use error::{DiskFault, StoreError, Unwritable};
 pub use family::Family;
 pub use faulty::{DiskMode, FaultyStore};
 pub use key_range::KeyRange;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use crate::{Family, KeyRange, StoreError, Usage, WriteSet};
+use crate::{Family, KeyRange, StoreError, Unwritable, Usage, WriteSet};
 
 /// Called once, on the commit thread. It must be short and must not call the store.
 pub type CommitCallback = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
@@ -28,6 +28,17 @@ pub trait Store: Send + Sync + 'static {
     /// Whether a put of `bytes` would be accepted now. A Raft log checks this before it assigns an index, because
     /// its log must have no gaps. It then writes with [`WriteSet::put_critical`], which cannot be refused.
     fn admits(&self, bytes: usize) -> Result<(), StoreError>;
+
+    /// Like [`Store::admits`], for leases, checkpoints and other state of consumers. They may use a part of the disk reserve,
+    /// so that consumers can still process the records of a disk that is low.
+    fn admits_state(&self, bytes: usize) -> Result<(), StoreError> {
+        self.admits(bytes)
+    }
+
+    /// `None` unless a write has failed for good, or has waited long for a shortage to pass.
+    fn unwritable(&self) -> Option<Unwritable> {
+        None
+    }
 
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 

@@ -5,14 +5,14 @@
 pub enum Reserve {
     /// Free space is above the reserve. All writes are accepted.
     Intact,
-    /// Free space is below the reserve. Puts are refused. Deletes and small control writes are accepted.
+    /// Free space is below the reserve. Puts are refused. Deletes, small control writes and the state of consumers are accepted.
     Low,
 }
 
 /// A measurement of the store's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usage {
-    /// Size of table and blob files. The write-ahead logs, which the options limit, are not included.
+    /// Size of the segments in use and of the tables.
     pub disk_bytes: u64,
     /// Free bytes available to this process.
     pub free_bytes: u64,

@@ -37,6 +37,10 @@ pub const RESHARD_HISTORY_MAX: usize = 32;
 /// enough that only few puts of a stream wait at any time.
 pub const RESHARD_OPERATIONS_AT_ONCE_MAX: usize = 16;
 
+/// Open shards of a stream whatever [`Limits`] says, and of an account without a limit. Each shard needs memory. It is the
+/// highest `ShardCount` in the service model.
+pub const OPEN_SHARDS_MAX: u32 = 100_000;
+
 /// Boundaries that one reshard adds and removes. Our own limit: at 40 bytes each, they fit a custom resource.
 pub const CHANGED_BOUNDARIES_MAX: usize = 512;
 
@@ -157,6 +161,11 @@ impl Limits {
             request: RequestLimits::aws(),
         }
     }
+}
+
+/// A configured limit on the shards of one stream, capped at [`OPEN_SHARDS_MAX`].
+pub fn cap_shards(limit: Option<u32>) -> u32 {
+    limit.map_or(OPEN_SHARDS_MAX, |limit| limit.min(OPEN_SHARDS_MAX))
 }
 
 impl Default for Limits {

@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{
     BeginOperations, Change, ChangeError, FinishOperations, FinishedOperation, NewOperation,
-    Reshard, Shard, Stream,
+    Reshard, ReshardKind, Shard, Stream,
 };
+use anabranch_domain::quota::OPEN_SHARDS_MAX;
 use anabranch_domain::reshard::{Operation, ShardFacts, Step, next_steps};
 use anabranch_domain::{ShardId, ShardUid, StreamName, StreamUid, Timestamp};
 use anabranch_process::Entropy;
 use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
 use anabranch_store::{StoreError, failpoints as store_failpoints};
 use futures_util::future::try_join_all;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use super::failpoints;
 use crate::{Catalog, CatalogError};
@@ -216,6 +217,11 @@ impl Executor {
     ) -> Result<(), ReshardError> {
         pass(failpoints::BEFORE_FINISH)?;
         let count = finished.len();
+        if let ReshardKind::Uniform { target } = round.reshard.kind
+            && target > OPEN_SHARDS_MAX
+        {
+            warn!(stream = %round.stream.name, target, limit = OPEN_SHARDS_MAX, "ending a reshard early: its target is above the limit");
+        }
         let change = FinishOperations {
             stream: round.stream.name.clone(),
             uid: round.stream.uid,

@@ -5,5 +5,6 @@ mod accounts_and_settings;
 mod consumers;
 mod resharding;
 mod resharding_invariants;
+mod shard_limit;
 mod storage;
 mod streams;

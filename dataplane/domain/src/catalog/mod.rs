@@ -34,7 +34,7 @@ pub use reshard::{Reshard, ReshardId, ReshardKind, ReshardStatus, RunningOperati
 pub use shard::{Shard, ShardStatus};
 pub use snapshot::{Snapshot, Totals};
 pub use stream::{FanOutSource, RecordDistribution, Stream, StreamMode, StreamStatus};
-pub use tags::{IllegalTag, Tags};
+pub use tags::{IllegalTag, Tags, check_tag};
 
 #[cfg(test)]
 mod catalog_test;

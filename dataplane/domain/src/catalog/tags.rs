@@ -25,6 +25,12 @@ pub(super) fn check(tags: &Tags) -> Result<(), IllegalTag> {
     check_letters(tags.values().map(String::as_str))
 }
 
+/// Checks one tag, for a caller that names the tag in its error.
+pub fn check_tag(key: &str, value: &str) -> Result<(), IllegalTag> {
+    check_keys(std::iter::once(key))?;
+    check_letters(std::iter::once(value))
+}
+
 /// Checks the tag keys that a request adds or removes.
 pub(super) fn check_keys<'a>(
     mut keys: impl Iterator<Item = &'a str> + Clone,

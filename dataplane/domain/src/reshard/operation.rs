@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use super::{boundaries, uniform};
 use crate::catalog::{Reshard, ReshardKind, ReshardStatus, ShardStatus, Stream};
-use crate::quota::RESHARD_OPERATIONS_AT_ONCE_MAX;
+use crate::quota::{OPEN_SHARDS_MAX, RESHARD_OPERATIONS_AT_ONCE_MAX};
 use crate::{HashKey, ShardId};
 
 /// A split or merge of open shards.
@@ -91,7 +91,9 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
             }
         }
         &ReshardKind::Uniform { target } => {
-            let Some(target) = NonZeroU32::new(target) else {
+            // Earlier releases stored any target. Such a reshard ends with its running operations.
+            let Some(target) = NonZeroU32::new(target).filter(|it| it.get() <= OPEN_SHARDS_MAX)
+            else {
                 return Vec::new();
             };
             let shards: Vec<_> = stream.open_shards.iter().collect();

@@ -3,6 +3,7 @@
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{ChangeError, CreateStream, RecordDistribution, StreamMode};
 use anabranch_domain::names::INTERNAL_PREFIX;
+use anabranch_domain::quota::{OPEN_SHARDS_MAX, cap_shards};
 use anabranch_domain::{ShardUid, StreamName, StreamUid};
 use anabranch_wire::shapes::CreateStreamInput;
 use anabranch_wire::{Action, ApiError};
@@ -10,9 +11,6 @@ use anabranch_wire::{Action, ApiError};
 use crate::request::errors::ErrorContext;
 use crate::request::{authorize, change, errors, parse};
 use crate::services::Services;
-
-/// The shard limit of an account without a configured limit. The service model has the same limit per request.
-const SHARDS_MAX: u32 = 100_000;
 
 /// The members of a valid request.
 #[derive(Debug, PartialEq, Eq)]
@@ -104,7 +102,10 @@ pub(crate) async fn execute(
 fn refuse_beyond_limit(services: &Services, shards: u32, stream: &str) -> Result<(), ApiError> {
     let snapshot = services.snapshot();
     let open = snapshot.totals().open_shards;
-    let limit = snapshot.limits.shards_per_account.unwrap_or(SHARDS_MAX);
+    let limit = match snapshot.limits.shards_per_account {
+        Some(limit) if shards <= OPEN_SHARDS_MAX => limit,
+        limit => cap_shards(limit),
+    };
     if open + u64::from(shards) <= u64::from(limit) {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 
 use super::{CatalogEdit, exhausted_quota, stored_uses_max};
 use crate::catalog::{ChangeError, RecordDistribution, Stream, StreamMode};
-use crate::quota::{RECORD_SIZE_KIB_MAX, RECORD_SIZE_KIB_MIN};
+use crate::quota::{RECORD_SIZE_KIB_MAX, RECORD_SIZE_KIB_MIN, cap_shards};
 use crate::{StreamName, Timestamp};
 
 /// Switches a stream between on-demand and provisioned mode. The shards do not change.
@@ -157,10 +157,10 @@ pub(super) fn check_warm_throughput(
     if !edit.snapshot.account.billing_commitment.is_enabled_at(now) {
         return Err(ChangeError::WarmThroughputNeedsCommitment);
     }
-    match edit.limits().warm_throughput_mibps {
-        Some(limit) if requested > limit => {
-            Err(ChangeError::WarmThroughputTooHigh { requested, limit })
-        }
-        _ => Ok(()),
+    // Each MiB/s needs a shard.
+    let limit = cap_shards(edit.limits().warm_throughput_mibps);
+    if requested > limit {
+        return Err(ChangeError::WarmThroughputTooHigh { requested, limit });
     }
+    Ok(())
 }

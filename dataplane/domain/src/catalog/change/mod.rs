@@ -41,6 +41,7 @@ pub use update_shard_count::{ScaleStream, UpdateShardCount};
 
 use super::edit::CatalogEdit;
 use super::{ChangeError, Reshard, ReshardKind, ReshardStatus, Stream, StreamStatus};
+use crate::quota::OPEN_SHARDS_MAX;
 use crate::{ConsumerName, StreamName, Timestamp};
 
 /// A stream or consumer, as the target of tags and policies.
@@ -159,19 +160,33 @@ fn begin_reshard(
     edit.put_stream(stream);
 }
 
-/// Checks the account's shard limit.
+/// Checks the account's shard limit. An account above its limit may still remove shards.
 fn check_shard_limit(edit: &CatalogEdit, additional: u32) -> Result<(), ChangeError> {
     let open = edit.snapshot.totals().open_shards;
-    match edit.limits().shards_per_account {
-        Some(limit) if open + u64::from(additional) > u64::from(limit) => {
-            Err(ChangeError::ShardLimit {
-                open,
-                limit,
-                additional,
-            })
-        }
-        _ => Ok(()),
+    let (open, limit) = match edit.limits().shards_per_account {
+        Some(limit) => (open, limit),
+        // No other limit keeps several streams from growing to the maximum at the same time.
+        None => (open + planned_shards(edit), OPEN_SHARDS_MAX),
+    };
+    if additional > 0 && open + u64::from(additional) > u64::from(limit) {
+        return Err(ChangeError::ShardLimit {
+            open,
+            limit,
+            additional,
+        });
     }
+    Ok(())
+}
+
+/// The shards that running reshards have yet to add.
+fn planned_shards(edit: &CatalogEdit) -> u64 {
+    let streams = edit.snapshot.streams.values();
+    let updating = streams.filter(|stream| stream.status == StreamStatus::Updating);
+    let planned = updating.filter_map(|stream| match stream.running_reshard()?.kind {
+        ReshardKind::Uniform { target } => target.checked_sub(stream.open_shard_count()),
+        _ => None,
+    });
+    planned.map(u64::from).sum()
 }
 
 /// How many past uses a quota requires to be stored; without a quota, none.

@@ -3,7 +3,7 @@
 
 use super::{CatalogEdit, begin_reshard, check_shard_limit, exhausted_quota, stored_uses_max};
 use crate::catalog::{ChangeError, ReshardKind, Stream, StreamMode};
-use crate::{StreamName, Timestamp};
+use crate::{StreamName, Timestamp, quota};
 
 /// Scales a stream to a number of shards of equal size.
 #[derive(Clone, Debug)]
@@ -99,8 +99,9 @@ fn check_stream_limit(edit: &CatalogEdit, target: u32) -> Result<(), ChangeError
     if target == 0 {
         return Err(ChangeError::ShardCountRequired);
     }
-    match edit.limits().shards_per_stream {
-        Some(limit) if target > limit => Err(ChangeError::TargetAboveStreamLimit { target, limit }),
-        _ => Ok(()),
+    let limit = quota::cap_shards(edit.limits().shards_per_stream);
+    if target > limit {
+        return Err(ChangeError::TargetAboveStreamLimit { target, limit });
     }
+    Ok(())
 }

@@ -44,10 +44,16 @@
 - {kind: DataStream, spec: {shards: 0}, refused: shards must be between 1 and 10000}
 - {kind: DataStream, spec: {shards: 10001}, refused: shards must be between 1 and 10000}
 - {kind: DataStream, spec: {shards: 10000}}
-- {kind: DataStream, spec: {retention: 23h}, refused: "retention must be between 24h and 8760h in whole hours: for example 168h for one week"}
-- {kind: DataStream, spec: {retention: 8761h}, refused: "retention must be between 24h and 8760h in whole hours: for example 168h for one week"}
-- {kind: DataStream, spec: {retention: 7d}, refused: "retention must be between 24h and 8760h in whole hours: for example 168h for one week"}
-- {kind: DataStream, spec: {retention: 24h30m}, refused: "retention must be between 24h and 8760h in whole hours: for example 168h for one week"}
+- {kind: DataStream, spec: {retention: 23h}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 8761h}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 0d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 366d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 07d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 1w}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 1d}}
+- {kind: DataStream, spec: {retention: 7d}}
+- {kind: DataStream, spec: {retention: 365d}}
+- {kind: DataStream, spec: {retention: 24h30m}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 8760h}}
 - {kind: DataStream, spec: {maxRecordSize: 512Ki}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 11Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
@@ -207,6 +213,8 @@
 - {kind: Pipe, spec: {<<: *alerts, batch: {size: 1Gi}}, refused: "batch.size must be between 1 and 512Mi: for example 5Mi"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {window: 16m}}, refused: "batch.window must be a time of at most 15m: for example 5s"}
 - {kind: Pipe, spec: {<<: *alerts, retry: {attempts: 10001}}, refused: "retry.attempts must be between 0 and 10000: remove it to retry without a limit"}
+- {kind: Pipe, spec: {<<: *alerts, retry: {maxAge: 7d}}}
+- {kind: Pipe, spec: {<<: *alerts, retry: {maxAge: 366d}}, refused: "retry.maxAge must be between 60s and 8760h: for example 12h. Remove it to retry without a limit"}
 - {kind: Pipe, spec: {<<: *alerts, retry: {maxAge: 59s}}, refused: "retry.maxAge must be between 60s and 8760h: for example 12h. Remove it to retry without a limit"}
 - {kind: Pipe, spec: {stream: orders, to: {}}, refused: "spec.to", by: schema}
 - {kind: Pipe, spec: {stream: orders, to: {http: {url: "http://a"}, alertmanager: {url: "http://a"}}}, refused: "spec.to", by: schema}

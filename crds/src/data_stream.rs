@@ -143,11 +143,12 @@ pub struct DataStreamSpec {
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::SHARDS))]
     pub shards: Option<u32>,
 
-    /// How long records are kept: whole hours from `24h` to `8760h` (one year).
+    /// How long records are kept: whole hours from `24h` to `8760h`, or days from `1d` to `365d`.
     #[serde(default = "DataStreamSpec::default_retention")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')"
+        "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') \
+         || self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')"
     )
     .message(refusal::RETENTION))]
     pub retention: String,

@@ -212,9 +212,9 @@ fn check_is_on_demand_where_needed(object: &DataStream) -> Result<(), InvalidSpe
 }
 
 fn retention_hours(text: &str) -> Result<u32, InvalidSpec> {
-    text.strip_suffix('h')
-        .filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
-        .and_then(|digits| digits.parse().ok())
+    quantity::duration(text)
+        .filter(|_| text.ends_with(['h', 'd']))
+        .and_then(|duration| u32::try_from(duration.as_secs() / 3600).ok())
         .filter(|hours| (24..=8760).contains(hours))
         .ok_or(invalid("spec.retention", refusal::RETENTION))
 }

@@ -124,7 +124,7 @@ fn an_invalid_value_is_refused_with_its_path() {
             refusal::RETENTION,
         ),
         (
-            json!({ "retention": "7d" }),
+            json!({ "retention": "366d" }),
             "spec.retention",
             refusal::RETENTION,
         ),

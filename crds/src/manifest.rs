@@ -1,23 +1,27 @@
-//! Reads the manifests of a directory like `kubectl apply -f DIR`: every `.yaml` and `.yml` file in alphabetical order, with any
-//! number of documents in a file.
+//! Reads the manifests of a directory like `kubectl apply -f DIR`: every `.yaml`, `.yml` and `.json` file in alphabetical order,
+//! with any number of documents and lists in a file.
 //!
-//! Parses `DataStream`s into [`DesiredStream`]s and `Pipe`s into [`DesiredPipe`]s, with the Secrets that pipes use. Errors name the file, the document, the field and the correction. Documents of
-//! other kinds are returned as [`SkippedDocument`], so a file may contain a whole installation. Files must be trusted, because
-//! the YAML parser does not limit aliases.
+//! Parses `DataStream`s into [`DesiredStream`]s and `Pipe`s into [`DesiredPipe`]s, with the Secrets that pipes use. Errors name
+//! the file, the document, the field and the correction. Documents of other kinds are returned as [`SkippedDocument`], so a file
+//! may contain a whole installation.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use anabranch_user_files::{Document, Yaml, YamlError, read_text};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{CustomResourceExt, Resource};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::desired_stream::InvalidSpec;
 use crate::unknown_field::{self, UnknownField};
 use crate::{DataStream, DesiredPipe, DesiredStream, Pipe, Secrets};
+
+/// The bundle of a large operator has about 5 MiB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// What the manifests of a directory define.
 #[derive(Debug, Default, PartialEq)]
@@ -30,6 +34,8 @@ pub struct Manifests {
     pub secrets: Secrets,
     /// Documents of other kinds, for the caller to report.
     pub skipped: Vec<SkippedDocument>,
+    /// Entries of the directory that are not read and not hidden, for the caller to report.
+    pub skipped_files: Vec<PathBuf>,
 }
 
 /// A document of a kind that is not read.
@@ -48,6 +54,8 @@ pub struct DocumentLocation {
     pub file: PathBuf,
     /// Position in the file, counted from 1.
     pub document: usize,
+    /// Position in the `items` of a list, counted from 1.
+    pub item: Option<usize>,
 }
 
 impl std::fmt::Display for DocumentLocation {
@@ -57,7 +65,9 @@ impl std::fmt::Display for DocumentLocation {
             "{}, document {}",
             self.file.display(),
             self.document
-        )
+        )?;
+        self.item
+            .map_or(Ok(()), |item| write!(formatter, ", item {item}"))
     }
 }
 
@@ -72,13 +82,27 @@ pub enum ManifestError {
         /// Error of the operating system.
         source: io::Error,
     },
+    /// A file is too deep or too large.
+    #[error("{}: {reason}", path.display())]
+    Limit {
+        /// Path of the file.
+        path: PathBuf,
+        /// The limit, with the line.
+        reason: YamlError,
+    },
     /// A document is not valid YAML, or a field has the wrong type.
-    #[error("{location}: {source}")]
+    #[error("{location}: {reason}")]
     Document {
         /// Location of the document.
         location: DocumentLocation,
         /// Error of the parser, with field, line and column.
-        source: serde_yaml::Error,
+        reason: YamlError,
+    },
+    /// A document is a text or a list.
+    #[error("{location}: expected an object with apiVersion, kind, metadata and spec")]
+    NoObject {
+        /// Location of the document.
+        location: DocumentLocation,
     },
     /// The kind has no such field.
     #[error("{location}: {path}: unknown field: {instead}")]
@@ -91,7 +115,7 @@ pub enum ManifestError {
         instead: String,
     },
     /// This release does not support the `apiVersion`.
-    #[error("{location}: apiVersion: {found} is not supported: use {}", DataStream::api_version(&()))]
+    #[error("{location}: apiVersion: {} is not supported: use {}", if found.is_empty() { "an empty value" } else { found.as_str() }, DataStream::api_version(&()))]
     ApiVersion {
         /// Location of the document.
         location: DocumentLocation,
@@ -99,12 +123,12 @@ pub enum ManifestError {
         found: String,
     },
     /// A value breaks a rule of the kind.
-    #[error("{location}: {source}")]
+    #[error("{location}: {reason}")]
     Spec {
         /// Location of the document.
         location: DocumentLocation,
         /// The field and the correction.
-        source: InvalidSpec,
+        reason: InvalidSpec,
     },
     /// Two documents define the same stream or pipe.
     #[error(
@@ -124,30 +148,33 @@ pub enum ManifestError {
     },
 }
 
-/// The fields that identify the kind of a Kubernetes object.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct Header {
-    api_version: String,
-    kind: String,
-}
-
 impl Manifests {
-    /// Reads all manifests of a directory, without subdirectories.
-    pub fn read(directory: &Path) -> Result<Self, ManifestError> {
-        let mut files = yaml_files(directory).map_err(|source| ManifestError::Read {
-            path: directory.to_owned(),
+    /// Reads one file, or all manifests of a directory without its subdirectories.
+    pub fn read(path: &Path) -> Result<Self, ManifestError> {
+        if path.is_file() {
+            return Self::read_files(&[path.to_owned()]);
+        }
+        let entries = entries(path).map_err(|source| ManifestError::Read {
+            path: path.to_owned(),
             source,
         })?;
-        files.sort();
-        Self::read_files(&files)
+        let is_manifest =
+            |path: &PathBuf| has_extension(path, &["yaml", "yml", "json"]) && path.is_file();
+        let (files, mut skipped_files): (Vec<_>, Vec<_>) =
+            entries.into_iter().partition(is_manifest);
+        // A mounted ConfigMap has entries such as `..data`.
+        skipped_files.retain(|path| !is_hidden(path));
+        Ok(Self {
+            skipped_files,
+            ..Self::read_files(&files)?
+        })
     }
 
     /// Reads the manifests of these files.
     pub fn read_files(files: &[PathBuf]) -> Result<Self, ManifestError> {
         let mut reader = Reader::default();
         for file in files {
-            let text = fs::read_to_string(file).map_err(|source| ManifestError::Read {
+            let text = read_text(file, FILE_BYTES_MAX).map_err(|source| ManifestError::Read {
                 path: file.clone(),
                 source,
             })?;
@@ -157,16 +184,27 @@ impl Manifests {
     }
 }
 
-fn yaml_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
+/// In alphabetical order, without the `._` files in which macOS keeps the attributes of other files.
+fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let extension = path.extension().and_then(|extension| extension.to_str());
-        if matches!(extension, Some("yaml" | "yml")) && path.is_file() {
-            files.push(path);
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(b"._") {
+            paths.push(entry.path());
         }
     }
-    Ok(files)
+    paths.sort();
+    Ok(paths)
+}
+
+fn has_extension(path: &Path, extensions: &[&str]) -> bool {
+    let found = path.extension().unwrap_or_default();
+    extensions.iter().any(|it| found.eq_ignore_ascii_case(it))
+}
+
+fn is_hidden(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default();
+    name.as_encoded_bytes().starts_with(b".")
 }
 
 /// Collects the documents of all files.
@@ -180,64 +218,68 @@ struct Reader {
 
 impl Reader {
     fn read(&mut self, file: &Path, text: &str) -> Result<(), ManifestError> {
-        // `Deserializer` consumes a document, and only typed deserialization reports line numbers. So the text is parsed twice:
-        // first to find the kind of each document, then to deserialize it.
-        let documents =
-            serde_yaml::Deserializer::from_str(text).zip(serde_yaml::Deserializer::from_str(text));
-        for (index, (first, second)) in documents.enumerate() {
+        let yaml = Yaml::new(text).map_err(|reason| ManifestError::Limit {
+            path: file.to_owned(),
+            reason,
+        })?;
+        for (number, document) in (1..).zip(yaml.documents()) {
             let location = DocumentLocation {
                 file: file.to_owned(),
-                document: index + 1,
+                document: number,
+                item: None,
             };
-            let raw = serde_yaml::Value::deserialize(first).map_err(|source| {
-                ManifestError::Document {
-                    location: location.clone(),
-                    source,
-                }
-            })?;
-            if !raw.is_null() {
-                let document = Document {
-                    location,
-                    raw,
-                    typed: second,
-                };
-                self.read_document(document)?;
+            match document {
+                Ok(document) => self.read_document(document, location)?,
+                Err(reason) => return Err(ManifestError::Document { location, reason }),
             }
         }
         Ok(())
     }
 
-    fn read_document(&mut self, document: Document<'_>) -> Result<(), ManifestError> {
-        let location = document.location.clone();
-        let header: Header = serde_yaml::from_value(document.raw.clone()).map_err(|source| {
-            ManifestError::Document {
-                location: location.clone(),
-                source,
-            }
-        })?;
-        let invalid = |source| ManifestError::Spec {
+    fn read_document(
+        &mut self,
+        document: Document<'_>,
+        location: DocumentLocation,
+    ) -> Result<(), ManifestError> {
+        if document.is_empty() {
+            return Ok(());
+        }
+        // Earlier releases ignored `.json` files, so a directory may contain some with data.
+        if !document.value().is_mapping() && !has_extension(&location.file, &["json"]) {
+            return Err(ManifestError::NoObject { location });
+        }
+        let kind = text_of(&document, "kind");
+        let items = document.value()["items"].as_sequence();
+        let invalid = |reason| ManifestError::Spec {
             location: location.clone(),
-            source,
+            reason,
         };
-        if header.kind == DataStream::kind(&()) {
-            let object: DataStream = document.parse(header, &mut self.schemas)?;
+        if let Some(items) = items.filter(|_| kind.ends_with("List")) {
+            for (number, item) in (1..).zip(items) {
+                let location = DocumentLocation {
+                    item: location.item.or(Some(number)),
+                    ..location.clone()
+                };
+                self.read_document(Document::part(item.clone()), location)?;
+            }
+        } else if kind == DataStream::kind(&()) {
+            let object: DataStream = parse(document, location.clone(), &mut self.schemas)?;
             let stream = DesiredStream::of(&object).map_err(invalid)?;
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
             self.manifests.streams.push(stream);
-        } else if header.kind == Pipe::kind(&()) {
-            let object: Pipe = document.parse(header, &mut self.schemas)?;
+        } else if kind == Pipe::kind(&()) {
+            let object: Pipe = parse(document, location.clone(), &mut self.schemas)?;
             let pipe = DesiredPipe::of(&object).map_err(invalid)?;
             self.define("pipe", "metadata.name", &pipe.name, location)?;
             self.manifests.pipes.push(pipe);
-        } else if header.kind == "Secret" {
-            let secret = Secret::deserialize(document.typed);
-            let secret = secret.map_err(|source| ManifestError::Document { location, source })?;
+        } else if kind == "Secret" {
+            let secret = document.parse().map_err(YamlError::redacted);
+            let secret = secret.map_err(|reason| ManifestError::Document { location, reason })?;
             self.add_secret(secret);
         } else {
-            self.manifests.skipped.push(SkippedDocument {
-                location,
-                kind: header.kind,
-            });
+            self.manifests
+                .skipped
+                .push(SkippedDocument { location, kind });
         }
         Ok(())
     }
@@ -274,36 +316,34 @@ impl Reader {
     }
 }
 
-/// One document of a file.
-struct Document<'a> {
-    location: DocumentLocation,
-    raw: serde_yaml::Value,
-    /// Reports line numbers.
-    typed: serde_yaml::Deserializer<'a>,
+/// A field at the top of a document. Empty if it is missing or no text.
+fn text_of(document: &Document<'_>, field: &str) -> String {
+    let text = document.value()[field].as_str();
+    text.unwrap_or_default().to_owned()
 }
 
-impl Document<'_> {
-    /// Parses an object of a kind of Anabranch.
-    fn parse<K>(self, header: Header, schemas: &mut Schemas) -> Result<K, ManifestError>
-    where
-        K: Resource<DynamicType = ()> + CustomResourceExt + DeserializeOwned,
-    {
-        let location = self.location;
-        if header.api_version != K::api_version(&()) {
-            return Err(ManifestError::ApiVersion {
-                location,
-                found: header.api_version,
-            });
-        }
-        if let Some(UnknownField { path, instead }) = unknown_field_of::<K>(&self.raw, schemas) {
-            return Err(ManifestError::UnknownField {
-                location,
-                path,
-                instead,
-            });
-        }
-        K::deserialize(self.typed).map_err(|source| ManifestError::Document { location, source })
+/// Parses an object of a kind of Anabranch.
+fn parse<K>(
+    document: Document<'_>,
+    location: DocumentLocation,
+    schemas: &mut Schemas,
+) -> Result<K, ManifestError>
+where
+    K: Resource<DynamicType = ()> + CustomResourceExt + DeserializeOwned,
+{
+    let found = text_of(&document, "apiVersion");
+    if found != K::api_version(&()) {
+        return Err(ManifestError::ApiVersion { location, found });
     }
+    if let Some(UnknownField { path, instead }) = unknown_field_of::<K>(document.value(), schemas) {
+        return Err(ManifestError::UnknownField {
+            location,
+            path,
+            instead,
+        });
+    }
+    let object = document.parse();
+    object.map_err(|reason| ManifestError::Document { location, reason })
 }
 
 /// The schema of each kind that was read. It takes milliseconds to generate.

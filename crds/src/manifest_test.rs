@@ -53,8 +53,8 @@ fn errors_name_the_file_the_document_the_field_and_the_correction() {
              at line 5 column 9",
         ),
         (
-            stream("  retention: 7d"),
-            "streams.yaml, document 1: spec.retention: retention must be between 24h and 8760h in whole hours: for example 168h for one week",
+            stream("  retention: 1w"),
+            "streams.yaml, document 1: spec.retention: retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d",
         ),
         (
             stream("  shards: 1").replace("v1alpha1", "v2"),
@@ -101,6 +101,74 @@ fn a_directory_is_read_in_the_order_of_its_file_names() {
         .map(|stream| stream.stream_name.as_str())
         .collect();
     assert_eq!(names, ["first", "second"]);
+}
+
+#[test]
+fn every_form_that_kubectl_applies_gives_the_same_stream() {
+    let plain = stream("  shards: 4\n  retention: 168h");
+    let object = r#"{"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": "orders"},
+        "spec": {"shards": 4, "retention": "168h"}}"#;
+    let marked = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
+    let list = |kind| format!("apiVersion: v1\nkind: {kind}\nitems:\n- {object}").into_bytes();
+    let files: [(&str, Vec<u8>); 8] = [
+        ("a.json", object.into()),
+        ("A.YAML", plain.trim_end().into()),
+        ("a.yaml", marked.as_str().into()),
+        (
+            "a.yaml",
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        ),
+        ("a.yaml", list("List")),
+        ("a.yaml", list("DataStreamList")),
+        (
+            "a.yaml",
+            stream("  <<: {shards: 1, retention: 168h}\n  shards: 4").into(),
+        ),
+        ("a.yaml", stream("  shards: 4\n  retention: 7d").into()),
+    ];
+    let expected = read(&plain).expect("readable");
+    assert_eq!(expected.streams[0].retention_hours, 168);
+    for (name, content) in files {
+        let directory = tempfile::tempdir().expect("directory");
+        let file = directory.path().join(name);
+        fs::write(&file, content).expect("written");
+        assert_eq!(Manifests::read(directory.path()).expect(name), expected);
+        assert_eq!(Manifests::read(&file).expect(name), expected);
+    }
+}
+
+#[test]
+fn what_is_no_manifest_is_reported_and_stops_nothing() {
+    let directory = tempfile::tempdir().expect("directory");
+    for name in ["orders.yaml.txt", "data.json", ".keep", "._orders.yaml"] {
+        fs::write(directory.path().join(name), "[1]").expect("written");
+    }
+    let manifests = Manifests::read(directory.path()).expect("readable");
+    assert_eq!(
+        manifests.skipped_files,
+        [directory.path().join("orders.yaml.txt")]
+    );
+    assert_eq!(manifests.skipped.len(), 1);
+}
+
+#[test]
+fn an_error_in_a_list_names_the_item() {
+    let text = "kind: List\nitems:\n- {kind: Other}\n\
+        - {apiVersion: anabranch.dev/v1alpha1, kind: DataStream, metadata: {name: a}, spec: {shards: four}}";
+    let error = "streams.yaml, document 1, item 2: spec.shards: invalid type: string \"four\", expected u32";
+    assert_eq!(read(text), Err(error.to_owned()));
+}
+
+#[test]
+fn a_reason_is_not_repeated_as_the_source_of_its_error() {
+    for text in [
+        stream("  shards: four"),
+        stream("  shards: 0"),
+        "[".repeat(50_000),
+    ] {
+        let error = Reader::default().read(Path::new("a.yaml"), &text);
+        assert!(std::error::Error::source(&error.expect_err("invalid")).is_none());
+    }
 }
 
 #[test]

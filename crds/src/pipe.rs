@@ -167,11 +167,12 @@ pub struct PipeRetry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 0 && self <= 10000").message(refusal::RETRY_ATTEMPTS))]
     pub attempts: Option<u32>,
-    /// Age at which a rejected record is dead-lettered or discarded, such as `12h`. Defaults to no limit.
+    /// Age at which a rejected record is dead-lettered or discarded, such as `12h` or `7d`. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 8))]
     #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')"
+        "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') \
+         || self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')"
     )
     .message(refusal::RETRY_MAX_AGE))]
     pub max_age: Option<String>,

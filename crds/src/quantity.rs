@@ -28,7 +28,7 @@ pub fn parse(text: &str) -> Option<u64> {
     digits.parse::<u64>().ok()?.checked_mul(factor)
 }
 
-/// Parses a duration with one unit: `500ms`, `5s`, `10m` or `24h`.
+/// Parses a duration with one unit: `500ms`, `5s`, `10m`, `24h` or `7d`.
 pub fn duration(text: &str) -> Option<Duration> {
     let digits_end = text.find(|c: char| !c.is_ascii_digit())?;
     let (digits, unit) = text.split_at(digits_end);
@@ -38,6 +38,8 @@ pub fn duration(text: &str) -> Option<Duration> {
         "s" => Some(Duration::from_secs(number)),
         "m" => number.checked_mul(60).map(Duration::from_secs),
         "h" => number.checked_mul(3600).map(Duration::from_secs),
+        // CEL has no unit for days. The rules match them by a pattern, which has no leading zero.
+        "d" if !digits.starts_with('0') => number.checked_mul(86_400).map(Duration::from_secs),
         _ => None,
     }
 }

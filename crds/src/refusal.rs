@@ -12,7 +12,7 @@ pub const STREAM_NAME_IS_IMMUTABLE: &str =
 pub const SHARDS: &str = "shards must be between 1 and 10000";
 /// `DataStream.spec.retention`.
 pub const RETENTION: &str =
-    "retention must be between 24h and 8760h in whole hours: for example 168h for one week";
+    "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d";
 /// `DataStream.spec.maxRecordSize`.
 pub const MAX_RECORD_SIZE: &str =
     "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi";

@@ -16,6 +16,11 @@ HARMLESS = {
     "isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0",
     # Only the name of the variable is new.
     "[has(self.split), has(self.merge), has(self.uniform), has(self.boundaries)].exists_one(is_set, is_set)",
+    # Days are accepted too.
+    "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || "
+    "self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')",
+    "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || "
+    "self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')",
     # Text for people.
     "Manual: requested by this object",
 }

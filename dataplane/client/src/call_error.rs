@@ -80,10 +80,22 @@ impl CallError {
         }
     }
 
+    /// Whether the service may have carried out the call although it failed.
+    pub fn is_outcome_unknown(&self) -> bool {
+        match self {
+            Self::Connect { .. } | Self::Unsignable(_) => false,
+            Self::Broken { .. } | Self::TimedOut { .. } | Self::Unreadable { .. } => true,
+            Self::Refused { status, .. } => *status >= 500 && !self.is_throttling(),
+        }
+    }
+
     /// What the user can do about the error, if known.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Connect { endpoint, .. } => Some(hint::for_no_connection(endpoint)),
+            Self::Connect { endpoint, reason } => Some(hint::for_no_connection(endpoint, reason)),
+            Self::Refused { status: 413, .. } => Some(
+                "the request is too large for the server, or for a proxy in front of it".to_owned(),
+            ),
             Self::Refused { kind, message, .. } => {
                 hint::for_error(kind, message).map(str::to_owned)
             }

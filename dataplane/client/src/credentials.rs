@@ -1,10 +1,13 @@
 //! Credentials from the AWS environment variables, then from the shared credentials file. Endpoints on this machine
 //! fall back to placeholder credentials.
 
-use std::fmt;
 use std::path::PathBuf;
+use std::{fmt, io};
 
+use anabranch_user_files::read_text;
 use anabranch_wire::sigv4::{SecretKey, SigningCredentials};
+
+const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// An AWS access key with its secret.
 #[derive(Clone, PartialEq, Eq)]
@@ -42,17 +45,25 @@ impl Credentials {
         let path = variable("AWS_SHARED_CREDENTIALS_FILE")
             .map(PathBuf::from)
             .or_else(|| Some(PathBuf::from(variable("HOME")?).join(".aws/credentials")));
-        let file = path.and_then(|path| std::fs::read_to_string(path).ok());
+        let mut unreadable = None;
+        let file = path.and_then(|path| match read_text(&path, FILE_BYTES_MAX) {
+            Ok(text) => Some(text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => {
+                unreadable = Some(format!("cannot read {}: {error}", path.display()));
+                None
+            }
+        });
         if let Some(found) = file.and_then(|text| Self::from_profile(&text, &profile)) {
             return Ok(found);
         }
         if loopback {
             return Ok(Self::placeholder());
         }
-        Err(
+        Err(unreadable.unwrap_or_else(|| {
             "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
-                .to_owned(),
-        )
+                .to_owned()
+        }))
     }
 
     /// Emulators and `--allow-anonymous` accept any credentials, but refuse a request without a signature.

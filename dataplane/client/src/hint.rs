@@ -1,7 +1,17 @@
 //! Hints that follow an error message: what the user can do, by error type.
 
 /// Hint for an endpoint that accepts no connection.
-pub(crate) fn for_no_connection(endpoint: &str) -> String {
+pub(crate) fn for_no_connection(endpoint: &str, reason: &str) -> String {
+    if reason.contains("certificate not valid for name") {
+        return "use a host name from the certificate's subjectAltName. Its common name does not count: `openssl req` needs \
+                `-addext subjectAltName=DNS:HOST`"
+            .to_owned();
+    }
+    if reason.contains("invalid peer certificate") {
+        return "the server's certificate must be within its validity period, and it or its authority must be in the file \
+                that --ca-cert names"
+            .to_owned();
+    }
     format!(
         "check that a server runs at {endpoint}. `anabranch standalone --allow-anonymous` starts one; set --endpoint-url \
          or ANABRANCH_ENDPOINT to use another endpoint"

@@ -3,9 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::pki_types::CertificateDer;
+use anabranch_user_files::read_pem;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+};
 
 /// Locations of the system bundle on Debian, Fedora, openSUSE, Alpine and macOS.
 const SYSTEM_BUNDLES: [&str; 4] = [
@@ -24,23 +30,92 @@ pub fn tls_config(bundle: Option<&Path>) -> Result<Arc<ClientConfig>, String> {
         }
     };
     let in_file = |reason: &dyn std::fmt::Display| format!("{}: {reason}", path.display());
+    let pem = read_pem(&path).map_err(|error| in_file(&error))?;
+    let trusted: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    let trusted = trusted.map_err(|error| in_file(&error))?;
     let mut roots = RootCertStore::empty();
-    let certificates = CertificateDer::pem_file_iter(&path).map_err(|error| in_file(&error))?;
-    for certificate in certificates {
-        let certificate = certificate.map_err(|error| in_file(&error))?;
-        // A system bundle may contain outdated certificates that rustls refuses. The others are enough.
-        let _ = roots.add(certificate);
-    }
+    // A system bundle may contain outdated certificates that rustls refuses. The others are enough.
+    roots.add_parsable_certificates(trusted.iter().cloned());
     if roots.is_empty() {
         return Err(in_file(&"no certificate in this file"));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let chains =
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
+    let chains = chains.build().map_err(|error| in_file(&error))?;
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| in_file(&error))?
-        .with_root_certificates(roots)
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Verifier { chains, trusted }))
         .with_no_client_auth();
     Ok(Arc::new(config))
+}
+
+/// The verifier of rustls, with one exception that OpenSSL makes too: a server may present a trusted certificate that is marked
+/// as an authority. `openssl req -x509` creates such certificates.
+#[derive(Debug)]
+struct Verifier {
+    chains: Arc<WebPkiServerVerifier>,
+    trusted: Vec<CertificateDer<'static>>,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match self
+            .chains
+            .verify_server_cert(own, intermediates, name, ocsp_response, now)
+        {
+            // webpki has checked the validity period before it returns this error, but not the name.
+            Err(error) if is_marked_as_authority(&error) => {
+                if !self.trusted.iter().any(|it| it.as_ref() == own.as_ref()) {
+                    return Err(CertificateError::UnknownIssuer.into());
+                }
+                verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            result => result,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chains.verify_tls12_signature(message, own, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chains.verify_tls13_signature(message, own, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}
+
+fn is_marked_as_authority(error: &rustls::Error) -> bool {
+    let rustls::Error::InvalidCertificate(CertificateError::Other(other)) = error else {
+        return false;
+    };
+    matches!(
+        other.0.downcast_ref(),
+        Some(webpki::Error::CaUsedAsEndEntity)
+    )
 }
 
 fn system_bundle() -> Option<PathBuf> {
@@ -48,4 +123,38 @@ fn system_bundle() -> Option<PathBuf> {
         .into_iter()
         .map(PathBuf::from)
         .find(|path| path.exists())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+
+    use super::*;
+
+    #[test]
+    fn a_trusted_certificate_that_is_marked_as_an_authority_still_expires() {
+        let mut params = CertificateParams::new(["localhost".to_owned()]).expect("a name");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(2030, 1, 1);
+        let certificate = params.self_signed(&KeyPair::generate().expect("a key"));
+        let own = certificate.expect("signed").der().clone();
+        let mut roots = RootCertStore::empty();
+        roots.add(own.clone()).expect("valid");
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
+        let verifier = Verifier {
+            chains: chains.build().expect("a root"),
+            trusted: vec![own.clone()],
+        };
+        let name = ServerName::try_from("localhost").expect("a name");
+        let is_valid_in = |year: u64| {
+            let now = UnixTime::since_unix_epoch(Duration::from_hours((year - 1970) * 365 * 24));
+            verifier
+                .verify_server_cert(&own, &[], &name, &[], now)
+                .is_ok()
+        };
+        assert_eq!([1972, 2026, 2032].map(is_valid_in), [false, true, false]);
+    }
 }

@@ -8,8 +8,8 @@
 //! Invariant: key material is never printed.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs::OpenOptions;
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,10 +17,11 @@ use std::sync::Arc;
 use anabranch_domain::names::KeyId;
 use anabranch_process::Entropy;
 use anabranch_store::entry::{KeyRing, RecordKey};
+use anabranch_user_files::{Yaml, YamlError, read_text};
 use base64_simd::STANDARD;
 use serde::Deserialize;
 
-/// Longer files are not key files, and are cut off.
+/// Longer files are not key files.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// AES-256.
 const KEY_BYTES: usize = 32;
@@ -41,13 +42,10 @@ pub enum KeyFileError {
         source: io::Error,
     },
     #[error(
-        "{}: {source}; write `default: BASE64`, `keys: {{KEY_ID: BASE64}}` or `retired: [BASE64]`",
+        "{}: {reason}; write `default: BASE64`, `keys: {{KEY_ID: BASE64}}` or `retired: [BASE64]`",
         path.display()
     )]
-    Form {
-        path: PathBuf,
-        source: serde_yaml::Error,
-    },
+    Form { path: PathBuf, reason: YamlError },
     #[error(
         "{}: {which} is not 32 bytes in base64; `head -c 32 /dev/urandom | base64` makes a key",
         path.display()
@@ -83,24 +81,15 @@ impl KeyFile {
     }
 
     pub fn read(path: &Path) -> Result<Self, KeyFileError> {
-        let io = |action| {
-            move |source| KeyFileError::Io {
-                action,
-                path: path.to_owned(),
-                source,
-            }
-        };
-        let mut text = String::new();
-        File::open(path)
-            .map_err(io("open"))?
-            .take(FILE_BYTES_MAX)
-            .read_to_string(&mut text)
-            .map_err(io("read"))?;
-        let contents: Contents =
-            serde_yaml::from_str(&text).map_err(|source| KeyFileError::Form {
-                path: path.to_owned(),
-                source,
-            })?;
+        let text = read_text(path, FILE_BYTES_MAX).map_err(|source| KeyFileError::Io {
+            action: "read",
+            path: path.to_owned(),
+            source,
+        })?;
+        let contents: Contents = Yaml::parse(&text).map_err(|error| KeyFileError::Form {
+            path: path.to_owned(),
+            reason: error.redacted(),
+        })?;
         Self::from_contents(&contents, path)
     }
 
@@ -198,8 +187,9 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<KeyFile, KeyFileError> {
-        let contents = serde_yaml::from_str(text).expect("a key file");
-        KeyFile::from_contents(&contents, Path::new("keys.yaml"))
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, text).expect("written");
+        KeyFile::read(file.path())
     }
 
     fn id(text: &str) -> KeyId {
@@ -228,6 +218,24 @@ mod tests {
         let keys = read(&format!("default: {A}\nretired: [{B}]")).expect("valid");
         let retired = decode_key(B).expect("32 bytes").fingerprint();
         assert!(keys.ring().get(retired).is_some());
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_no_part_of_the_first_name() {
+        let keys = read(&format!("\u{feff}default: {A}\r\nretired: [{B}]")).expect("valid");
+        assert!(keys.encryption_key(&id("alias/other")).is_some());
+    }
+
+    #[test]
+    fn an_error_shows_no_key() {
+        for text in [
+            B.to_owned(),
+            format!("default:{B}"),
+            format!("retired: {B}"),
+        ] {
+            let error = read(&text).expect_err("no key file").to_string();
+            assert!(!error.contains(B), "{error}");
+        }
     }
 
     #[test]

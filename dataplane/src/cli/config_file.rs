@@ -6,14 +6,17 @@
 use std::path::Path;
 
 use anabranch_client::command::Failure;
+use anabranch_user_files::{Yaml, read_text};
 use serde_yaml::Value;
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Names and values of the settings in one file, in file order. Values are formatted as on the command line.
 pub(super) type Settings = Vec<(String, String)>;
 
 /// Reads the settings in `path`. Refuses names that are not in `names`.
 pub(super) fn read(path: &Path, names: &[String]) -> Result<Settings, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|error| {
+    let text = read_text(path, FILE_BYTES_MAX).map_err(|error| {
         Failure::usage(format!(
             "cannot read the config file {}: {error}",
             path.display()
@@ -37,7 +40,7 @@ fn argument_id(name: &str) -> String {
 }
 
 fn parse(text: &str, names: &[String]) -> Result<Settings, String> {
-    let map = match serde_yaml::from_str(text).map_err(|error| error.to_string())? {
+    let map = match Yaml::parse(text).map_err(|error| error.to_string())? {
         Value::Null => return Ok(Vec::new()),
         Value::Mapping(map) => map,
         _ => {
@@ -69,6 +72,11 @@ fn setting(key: &Value, value: &Value, names: &[String]) -> Result<(String, Stri
         Value::String(text) => text.clone(),
         Value::Number(number) => number.to_string(),
         Value::Bool(truth) => truth.to_string(),
+        Value::Null => {
+            return Err(format!(
+                "`{key}` has no value: write one, or remove the line"
+            ));
+        }
         _ => return Err(format!("`{key}` must be a single value, not a list or map")),
     };
     Ok((key.to_owned(), value))
@@ -145,6 +153,12 @@ mod tests {
                 .expect_err("unknown key")
                 .contains("--help")
         );
+    }
+
+    #[test]
+    fn an_empty_value_is_named_as_such() {
+        let error = parse("listen:\n", &names()).expect_err("no value");
+        assert!(error.starts_with("`listen` has no value"), "{error}");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! Invariant: acknowledged writes survive a stop.
 
 pub(crate) mod assemble;
+pub(crate) mod clock;
 pub(crate) mod limits;
 mod migrating;
 pub(crate) mod options;
@@ -57,6 +58,9 @@ async fn apply_manifests(
 ) -> anyhow::Result<()> {
     for skipped in &found.skipped {
         warn!(location = %skipped.location, kind = skipped.kind, "manifest skipped: not a DataStream or a Pipe");
+    }
+    for path in &found.skipped_files {
+        warn!(path = %path.display(), "manifest skipped: not a .yaml, .yml or .json file");
     }
     let applier = manifests::Applier {
         catalog: &*components.services.catalog,

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anabranch_domain::autoscale::Reading;
 use anabranch_domain::{ShardId, Timestamp};
+use anabranch_user_files::{read_pem, read_text};
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
@@ -124,8 +125,10 @@ impl Prometheus {
     }
 
     fn credentials(&self) -> anyhow::Result<Option<HeaderValue>> {
+        /// The size limit of a Secret.
+        const SECRET_BYTES_MAX: u64 = 1 << 20;
         let read = |path: &std::path::Path| {
-            std::fs::read_to_string(path)
+            read_text(path, SECRET_BYTES_MAX)
                 .map(|text| text.trim().to_owned())
                 .with_context(|| format!("read {}", path.display()))
         };
@@ -147,8 +150,8 @@ impl Prometheus {
 fn tls(ca_file: Option<&std::path::Path>) -> anyhow::Result<rustls::ClientConfig> {
     let mut roots = rustls::RootCertStore::empty();
     if let Some(path) = ca_file {
-        let certificates = CertificateDer::pem_file_iter(path);
-        for certificate in certificates.with_context(|| format!("read {}", path.display()))? {
+        let pem = read_pem(path).with_context(|| format!("read {}", path.display()))?;
+        for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
             roots.add(certificate?)?;
         }
     } else {

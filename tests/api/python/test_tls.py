@@ -12,7 +12,7 @@ import pytest
 from botocore.config import Config
 
 from harness import kinesis as k
-from harness.server import Server, free_port
+from harness.server import Server, binary, free_port
 from harness.wire import JSON_TYPE, Wire
 
 
@@ -81,3 +81,27 @@ def test_plain_text_on_the_tls_port_harms_nothing(tls):
         connection.sendall(b"POST / HTTP/1.1\r\nHost: x\r\n\r\n")
         connection.recv(4096)
     assert tls.running()
+
+
+def list_streams(url: str, trusted) -> subprocess.CompletedProcess:
+    command = [binary(), "streams", "--endpoint-url", url, "--ca-cert", str(trusted)]
+    keys = {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"}
+    return subprocess.run(command, env=keys, capture_output=True, text=True, timeout=60)
+
+
+def test_the_command_trusts_a_self_signed_certificate_that_is_marked_as_an_authority(tls, certificate, tmp_path):
+    saved = tmp_path / "saved-on-windows.pem"
+    saved.write_text(certificate[0].read_text(), encoding="utf-16", newline="\r\n")
+    for trusted in (certificate[0], saved):
+        done = list_streams(tls.tls_url, trusted)
+        assert done.returncode == 0, done.stderr
+
+
+def test_the_command_rejects_such_a_certificate_without_the_name_or_the_trust(certificate, tmp_path):
+    own, port = tmp_path / "own.pem", free_port()
+    request = ["openssl", "req", "-x509", "-key", str(certificate[1]), "-subj", "/CN=localhost", "-out", str(own)]
+    subprocess.run(request, check=True, capture_output=True)
+    with Server("--tls-listen", f"127.0.0.1:{port}", "--tls-cert", str(own), "--tls-key", str(certificate[1])):
+        for trusted, cause in ((own, "subjectAltName"), (certificate[0], "--ca-cert")):
+            done = list_streams(f"https://localhost:{port}", trusted)
+            assert done.returncode == 1 and cause in done.stderr, done.stderr

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anabranch_crds::DesiredStream;
 use anabranch_domain::access::{InvalidPolicy, ResourcePolicy};
-use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus};
+use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus, check_tag};
 use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
 use anabranch_process::Entropy;
 use anabranch_shard_api::KeyFile;
@@ -44,7 +44,7 @@ pub struct Applier<'a> {
     pub entropy: &'a dyn Entropy,
 }
 
-/// Applies all manifests, one after the other.
+/// Validates all manifests, and then applies one after the other.
 pub async fn apply(
     applier: &Applier<'_>,
     desired_streams: &[DesiredStream],
@@ -52,6 +52,8 @@ pub async fn apply(
     for desired in desired_streams {
         warn_about_unsupported_fields(desired);
         validate(applier, desired)?;
+    }
+    for desired in desired_streams {
         apply_stream(applier, desired).await?;
     }
     Ok(())
@@ -64,12 +66,19 @@ fn warn_about_unsupported_fields(desired: &DesiredStream) {
     }
 }
 
-/// Validates the fields that the catalog does not validate.
+/// Validates the fields that the catalog does not validate, or not with their names.
 fn validate(applier: &Applier<'_>, desired: &DesiredStream) -> Result<(), ApplyError> {
     let invalid = |reason: String| ApplyError::Invalid {
         stream: desired.stream_name.clone(),
         reason,
     };
+    for (key, value) in &desired.tags {
+        check_tag(key, value).map_err(|error| {
+            invalid(format!(
+                "spec.tags: {key:?}: {value:?}: {error}: use letters, digits, spaces and _ . : / = + - % @"
+            ))
+        })?;
+    }
     if let Some(policy) = &desired.resource_policy {
         ResourcePolicy::parse(policy)
             .map_err(|error: InvalidPolicy| invalid(format!("spec.resourcePolicy: {error}")))?;

@@ -146,7 +146,7 @@ fn the_error_for_a_missing_file_contains_its_path() {
     );
     assert_eq!(
         file.load().expect_err("missing").to_string(),
-        "read the credentials file /nowhere/keys.yaml"
+        "read the credentials file /nowhere/keys.yaml: No such file or directory (os error 2)"
     );
 }
 

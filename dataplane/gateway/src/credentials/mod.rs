@@ -11,14 +11,14 @@ mod credentials_test;
 
 use std::collections::HashMap;
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anabranch_domain::AccountId;
 use anabranch_domain::access::{Caller, InvalidUserArn, Permissions};
 use anabranch_net::{Source, WatchedFile};
+use anabranch_user_files::{Yaml, read_text};
 use anabranch_wire::sigv4::SecretKey;
 use arc_swap::ArcSwap;
 use tracing::{info, warn};
@@ -36,10 +36,8 @@ const EXAMPLE: &str = "\
 /// Why a credentials file was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
-    #[error("read the credentials file {}", path.display())]
-    Io { path: PathBuf, source: io::Error },
-    #[error("{} is too large for a credentials file: more than {FILE_BYTES_MAX} bytes", path.display())]
-    TooLong { path: PathBuf },
+    #[error("read the credentials file {}: {reason}", path.display())]
+    Io { path: PathBuf, reason: io::Error },
     /// The file is not valid YAML, or has invalid fields.
     #[error("{}: {text}", path.display())]
     Form {
@@ -58,13 +56,13 @@ pub enum CredentialsError {
         second: usize,
     },
     /// The user name of a key is invalid.
-    #[error("{}: key {number} ('{id}'): {source}; set userName", path.display())]
+    #[error("{}: key {number} ('{id}'): {reason}; set userName", path.display())]
     UserName {
         path: PathBuf,
         /// Position of the key in the file, from 1.
         number: usize,
         id: String,
-        source: InvalidUserArn,
+        reason: InvalidUserArn,
     },
 }
 
@@ -123,7 +121,7 @@ impl SharedKeys {
         for (secret, mut fields) in keys {
             // Fields of a Secret are strings, so `allow` contains YAML.
             if let Some(text) = fields.get("allow").and_then(serde_json::Value::as_str) {
-                match serde_yaml::from_str::<serde_json::Value>(text) {
+                match Yaml::parse::<serde_json::Value>(text) {
                     Ok(rules) => fields["allow"] = rules,
                     Err(failure) => {
                         warn!(secret, %failure, "access key skipped: allow is not valid YAML");
@@ -204,30 +202,18 @@ impl CredentialsFile {
     }
 
     fn read(&self) -> Result<String, CredentialsError> {
-        let io = |source| CredentialsError::Io {
+        read_text(&self.path, FILE_BYTES_MAX).map_err(|reason| CredentialsError::Io {
             path: self.path.clone(),
-            source,
-        };
-        let mut text = String::new();
-        let file = File::open(&self.path).map_err(io)?;
-        let bytes = file
-            .take(FILE_BYTES_MAX + 1)
-            .read_to_string(&mut text)
-            .map_err(io)?;
-        if bytes as u64 > FILE_BYTES_MAX {
-            return Err(CredentialsError::TooLong {
-                path: self.path.clone(),
-            });
-        }
-        Ok(text)
+            reason,
+        })
     }
 
     fn parse(&self, text: &str) -> Result<AccessKeys, CredentialsError> {
         let path = || self.path.clone();
         let documents: Option<Vec<KeyDocument>> =
-            serde_yaml::from_str(text).map_err(|source| CredentialsError::Form {
+            Yaml::parse(text).map_err(|error| CredentialsError::Form {
                 path: path(),
-                text: redact_error(&source),
+                text: error.redacted().to_string(),
             })?;
         let documents = documents.filter(|documents| !documents.is_empty());
         let documents = documents.ok_or_else(|| CredentialsError::Empty { path: path() })?;
@@ -244,12 +230,12 @@ impl CredentialsFile {
                     second: number,
                 });
             }
-            let key = access_key(document, self.account).map_err(|source| {
+            let key = access_key(document, self.account).map_err(|reason| {
                 CredentialsError::UserName {
                     path: path(),
                     number,
                     id: id.clone(),
-                    source,
+                    reason,
                 }
             })?;
             by_id.insert(id, key);
@@ -257,38 +243,6 @@ impl CredentialsFile {
         Ok(AccessKeys { by_id })
     }
 }
-
-/// Formats an error without values that may contain a secret. With a missing quotation mark or line break, the name of
-/// a field can contain the rest of the line. With a missing colon, an entry becomes a string.
-fn redact_error(error: &serde_yaml::Error) -> String {
-    let text = error.to_string();
-    let hidden = redact_value(&text, "unknown field `", "`, expected ");
-    let hidden = redact_value(&hidden, "unknown variant `", "`, expected ");
-    redact_value(&hidden, "string \"", "\", expected ")
-}
-
-/// Removes the value between `opening` and the last `closing` from `text`. Keeps names, and values too short for a
-/// secret.
-fn redact_value(text: &str, opening: &str, closing: &str) -> String {
-    let Some((before, rest)) = text.split_once(opening) else {
-        return text.to_owned();
-    };
-    // The message ends with the expected value, so the last `closing` ends the actual value, whatever it contains.
-    let Some((value, expected)) = rest.rsplit_once(closing) else {
-        return format!("{before}{NOT_SHOWN}");
-    };
-    let is_a_name = opening.ends_with('`')
-        && value.len() <= 32
-        && value.bytes().all(|byte| byte.is_ascii_alphabetic());
-    // Secrets have at least eight characters.
-    if is_a_name || value.len() < 8 {
-        return text.to_owned();
-    }
-    let kind = opening.trim_end_matches(['`', '"']);
-    format!("{before}{kind}{NOT_SHOWN}, expected {expected}")
-}
-
-const NOT_SHOWN: &str = "(not shown: may contain a secret)";
 
 impl Source for CredentialsFile {
     type Value = AccessKeys;

@@ -31,7 +31,7 @@ pub(super) enum CertificatesError {
     Authority { path: PathBuf, reason: String },
     /// Other pods would reject the certificate.
     #[error(
-        "other pods would refuse the certificate in {}: {source}; it must be signed by a CA in {}, be within its validity period, have the DNS \
+        "other pods would refuse the certificate in {}: {reason}; it must be signed by a CA in {}, be within its validity period, have the DNS \
          name {name}, and be for servers and clients (where it has extended key usages, serverAuth and clientAuth)",
         certificate.display(), authority.display()
     )]
@@ -39,7 +39,7 @@ pub(super) enum CertificatesError {
         certificate: PathBuf,
         authority: PathBuf,
         name: String,
-        source: Box<rustls::Error>,
+        reason: Box<rustls::Error>,
     },
 }
 
@@ -92,7 +92,7 @@ impl CertificateFiles {
             certificate: self.own.certificate().to_owned(),
             authority: self.authority.clone(),
             name: self.name.to_str().into_owned(),
-            source: Box::new(source),
+            reason: Box::new(source),
         }
     }
 }

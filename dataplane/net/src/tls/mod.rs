@@ -6,11 +6,11 @@
 #[cfg(test)]
 mod tls_test;
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anabranch_user_files::read_pem;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject};
@@ -18,17 +18,14 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::watched_file::Source;
 
-/// Read limit. Certificate chains and keys are smaller.
-const FILE_BYTES_MAX: u64 = 1 << 20;
-
 /// Protocols offered to clients, the preferred one first. `SubscribeToShard` needs `h2` in several SDKs.
 const ALPN: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// Why the TLS files cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("read the TLS file {}", path.display())]
-    Io { path: PathBuf, source: io::Error },
+    #[error("read the TLS file {}: {reason}", path.display())]
+    Io { path: PathBuf, reason: io::Error },
     #[error("{} is not valid PEM: {reason}", path.display())]
     Pem { path: PathBuf, reason: String },
     #[error("{} has no certificate; it must hold the chain in PEM ('-----BEGIN CERTIFICATE-----'), the server's own first", path.display())]
@@ -38,11 +35,11 @@ pub enum TlsError {
     #[error("the private key in {0} is encrypted; write it without a passphrase: openssl pkey -in {0} -out NEW_FILE", path.display())]
     EncryptedKey { path: PathBuf },
     /// Certificate and key do not match, or rustls does not support them.
-    #[error("use the certificate in {} with the key in {}: {source}", certificate.display(), key.display())]
+    #[error("use the certificate in {} with the key in {}: {reason}", certificate.display(), key.display())]
     Pair {
         certificate: PathBuf,
         key: PathBuf,
-        source: rustls::Error,
+        reason: rustls::Error,
     },
 }
 
@@ -78,11 +75,11 @@ impl TlsFiles {
     }
 
     /// Wraps an error of rustls about the two files.
-    pub fn pair(&self, source: rustls::Error) -> TlsError {
+    pub fn pair(&self, reason: rustls::Error) -> TlsError {
         TlsError::Pair {
             certificate: self.certificate.clone(),
             key: self.key.clone(),
-            source,
+            reason,
         }
     }
 
@@ -131,14 +128,11 @@ pub(crate) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes))
-        .map_err(|source| TlsError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
-    Ok(bytes)
+    let text = read_pem(path).map_err(|reason| TlsError::Io {
+        path: path.to_owned(),
+        reason,
+    })?;
+    Ok(text.into_bytes())
 }
 
 fn malformed(path: &Path, error: &pem::Error) -> TlsError {

@@ -149,5 +149,16 @@ fn an_error_names_the_invalid_file_and_its_required_content() {
 fn an_error_names_a_missing_file() {
     let files = Files::of(ONE);
     fs::remove_file(files.directory.path().join("tls.key")).expect("removed");
-    assert_eq!(files.refusal(), "read the TLS file DIR/tls.key");
+    assert_eq!(
+        files.refusal(),
+        "read the TLS file DIR/tls.key: No such file or directory (os error 2)"
+    );
+}
+
+#[test]
+fn files_may_have_a_byte_order_mark_and_no_last_line_feed() {
+    let saved = |text: &str| format!("\u{feff}{}", text.trim_end().replace('\n', "\r\n"));
+    let files = Files::of((&(saved(ONE.0) + &saved(TWO.0)), &saved(ONE.1)));
+    assert_eq!(files.source().certificates().expect("PEM").len(), 2);
+    files.source().load().expect("the key of the first one");
 }

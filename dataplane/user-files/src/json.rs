@@ -1,0 +1,45 @@
+//! Rewrites the two forms of JSON that the YAML parser rejects: several values in one file, and escaped surrogate pairs.
+
+use serde::de::IgnoredAny;
+
+/// The same values as YAML documents. `None` if `text` is not JSON.
+pub(crate) fn to_yaml(text: &str) -> Option<String> {
+    if !text.trim_start().starts_with(['{', '[']) {
+        return None;
+    }
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    let (mut yaml, mut start) = (String::with_capacity(text.len()), 0);
+    while let Some(value) = values.next() {
+        value.ok()?;
+        let spaced = &text[start..values.byte_offset()];
+        let value = spaced.trim_start();
+        // Errors name the lines of the file.
+        yaml.extend(spaced[..spaced.len() - value.len()].matches('\n'));
+        if start > 0 {
+            let is_new_line = yaml.ends_with('\n');
+            yaml.push_str(if is_new_line { "--- " } else { "\n--- " });
+        }
+        push_without_surrogates(&mut yaml, value);
+        start = values.byte_offset();
+    }
+    Some(yaml)
+}
+
+fn push_without_surrogates(yaml: &mut String, mut json: &str) {
+    const PAIR_BYTES: usize = r"\ud83c\udf0a".len();
+    while let Some(at) = json.find('\\') {
+        let (before, escape) = json.split_at(at);
+        yaml.push_str(before);
+        let pair = escape.get(..PAIR_BYTES).filter(|it| it.starts_with(r"\u"));
+        let character = pair.and_then(|it| serde_json::from_str::<char>(&format!("\"{it}\"")).ok());
+        if let Some(character) = character {
+            yaml.push(character);
+            json = &escape[PAIR_BYTES..];
+        } else {
+            // In valid JSON, an ASCII character follows the backslash.
+            yaml.push_str(&escape[..2]);
+            json = &escape[2..];
+        }
+    }
+    yaml.push_str(json);
+}

@@ -1,0 +1,14 @@
+//! Reads the files that users write: manifests, credentials, settings, encryption keys and PEM files.
+//!
+//! Invariants: the editor that saved a file does not change its meaning. Size, depth and the expansion of aliases are checked
+//! before a value is built. A file is read whole or rejected, never cut off.
+
+mod json;
+mod limits;
+mod text;
+mod yaml;
+mod yaml_error;
+
+pub use text::{read_pem, read_text};
+pub use yaml::{Document, Yaml};
+pub use yaml_error::YamlError;

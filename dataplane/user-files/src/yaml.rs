@@ -1,0 +1,229 @@
+//! YAML or JSON with any number of documents, and with merge keys (`<<`).
+
+use std::borrow::Cow;
+
+use serde::Deserialize as _;
+use serde::de::DeserializeOwned;
+use serde_yaml::{Deserializer, Value};
+
+use crate::{YamlError, json, limits};
+
+const MERGE_KEY: &str = "<<";
+
+/// A text within the limits of depth and size. Has no `Debug`, because it may contain secrets.
+pub struct Yaml<'a>(Cow<'a, str>);
+
+impl<'a> Yaml<'a> {
+    /// Checks the limits.
+    pub fn new(text: &'a str) -> Result<Self, YamlError> {
+        let text = json::to_yaml(text).map_or(Cow::Borrowed(text), Cow::Owned);
+        limits::check(&text)?;
+        Ok(Self(text))
+    }
+
+    /// Parses a text that has one document, besides empty ones.
+    pub fn parse<T: DeserializeOwned>(text: &'a str) -> Result<T, YamlError> {
+        let yaml = Self::new(text)?;
+        let documents = yaml.documents();
+        let mut documents = documents.filter(|it| !it.as_ref().is_ok_and(Document::is_empty));
+        let Some(first) = documents.next() else {
+            return Ok(serde_yaml::from_str("")?);
+        };
+        let first = match first {
+            Ok(first) => first,
+            // A `Value` cannot hold an integer of 20 digits, which a field for text accepts.
+            Err(_) if !text.contains(MERGE_KEY) => return Ok(serde_yaml::from_str(&yaml.0)?),
+            Err(error) => return Err(error),
+        };
+        match documents.next().transpose()? {
+            Some(_) => Err(YamlError::SeveralDocuments),
+            None => first.parse(),
+        }
+    }
+
+    /// All documents, also empty ones. The caller must stop at the first error.
+    pub fn documents(&self) -> impl Iterator<Item = Result<Document<'_>, YamlError>> {
+        // A `Deserializer` is used up by the value, and only it knows the lines. So the text is parsed twice.
+        let pairs = Deserializer::from_str(&self.0).zip(Deserializer::from_str(&self.0));
+        pairs.map(|(first, second)| {
+            let mut value = Value::deserialize(first)?;
+            let source = (!merge(&mut value)?).then_some(second);
+            Ok(Document { value, source })
+        })
+    }
+}
+
+/// One document of a file, or a part of one.
+pub struct Document<'a> {
+    value: Value,
+    /// `None` if the value does not stand in the file in this form.
+    source: Option<Deserializer<'a>>,
+}
+
+impl Document<'_> {
+    /// A part of another document. Its errors name a field, but no line.
+    pub fn part(value: Value) -> Self {
+        let source = None;
+        Self { value, source }
+    }
+
+    /// The content, with merge keys resolved.
+    pub fn value(&self) -> &Value {
+        &self.value
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.value.is_null()
+    }
+
+    pub fn parse<T: DeserializeOwned>(self) -> Result<T, YamlError> {
+        if let Some(source) = self.source {
+            return Ok(T::deserialize(source)?);
+        }
+        // Only errors from text name the field. The result does not come from that text, where `1.10` has become `1.1`.
+        let text = serde_yaml::to_string(&self.value)?;
+        serde_yaml::from_value(self.value).map_err(|error| {
+            YamlError::Invalid(match serde_yaml::from_str::<T>(&text) {
+                Ok(_) => format!("{error}: put the value in quotes"),
+                Err(error) => without_line(&error),
+            })
+        })
+    }
+}
+
+fn without_line(error: &serde_yaml::Error) -> String {
+    let text = error.to_string();
+    let line = error.location();
+    let line = line.map(|at| format!(" at line {} column {}", at.line(), at.column()));
+    text.trim_end_matches(&line.unwrap_or_default()).to_owned()
+}
+
+/// Resolves merge keys, and returns whether there were any. `Value::apply_merge` misses those in a map that is merged itself.
+fn merge(value: &mut Value) -> Result<bool, YamlError> {
+    let mut is_changed = false;
+    match value {
+        Value::Sequence(items) => {
+            for item in items {
+                is_changed |= merge(item)?;
+            }
+        }
+        Value::Mapping(entries) => {
+            for entry in entries.values_mut() {
+                is_changed |= merge(entry)?;
+            }
+            let sources = match entries.shift_remove(MERGE_KEY) {
+                None => return Ok(is_changed),
+                Some(Value::Sequence(sources)) => sources,
+                Some(source) => vec![source],
+            };
+            for source in sources {
+                let Value::Mapping(source) = source else {
+                    let reason = "the merge key `<<` needs a map or a list of maps";
+                    return Err(YamlError::Invalid(reason.to_owned()));
+                };
+                for (key, value) in source {
+                    entries.entry(key).or_insert(value);
+                }
+            }
+            is_changed = true;
+        }
+        _ => {}
+    }
+    Ok(is_changed)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::fmt::Write as _;
+
+    use serde_json::json;
+
+    use super::*;
+
+    fn parse(text: &str) -> Result<serde_json::Value, YamlError> {
+        Yaml::parse(text)
+    }
+
+    #[test]
+    fn own_keys_win_over_merged_ones_at_any_depth() {
+        let text = "a: &a {x: 1, y: 1}\nb: &b {<<: *a, y: 2}\nc: {<<: [*b, {x: 3, z: 3}]}";
+        let merged = json!({ "x": 1, "y": 2, "z": 3 });
+        assert_eq!(parse(text).expect("YAML")["c"], merged);
+    }
+
+    #[test]
+    fn an_error_in_a_merged_document_names_the_field_and_no_wrong_line() {
+        let error = Yaml::parse::<BTreeMap<String, u32>>("# first\n<<: {shards: four}");
+        let expected = "shards: invalid type: string \"four\", expected u32";
+        assert_eq!(error, Err(YamlError::Invalid(expected.to_owned())));
+    }
+
+    #[test]
+    fn a_number_in_a_field_for_text_stays_as_written_or_is_rejected() {
+        let parse = Yaml::parse::<BTreeMap<String, String>>;
+        assert_eq!(parse("v: 1.10").expect("text")["v"], "1.10");
+        let long = parse("v: 123456789012345678901").expect("text");
+        assert_eq!(long["v"], "123456789012345678901");
+        let error = parse("<<: {v: 1.10}").expect_err("a number");
+        assert!(error.to_string().ends_with("put the value in quotes"));
+    }
+
+    #[test]
+    fn only_documents_with_content_count() {
+        assert_eq!(parse("---\n---\na: 1\n---\n# end"), Ok(json!({ "a": 1 })));
+        assert_eq!(parse("# nothing"), Ok(json!(null)));
+        assert_eq!(parse("a: 1\n---\na: 2"), Err(YamlError::SeveralDocuments));
+    }
+
+    #[test]
+    fn json_may_have_tabs_surrogate_pairs_and_several_values() {
+        let text =
+            "\t{\n\t\"a\":\"\\ud83c\\udf0a \\\\ud83c \\u00fc\\/\"\n}\n{\"a\": 2}{\"a\": 3}\t\n";
+        let yaml = Yaml::new(text).expect("small");
+        let values = yaml.documents().map(|it| it.and_then(Document::parse));
+        let values: Vec<serde_json::Value> = values.collect::<Result<_, _>>().expect("JSON");
+        let first = json!({ "a": "🌊 \\ud83c ü/" });
+        assert_eq!(values, [first, json!({ "a": 2 }), json!({ "a": 3 })]);
+    }
+
+    #[test]
+    fn nesting_is_limited() {
+        let nested = |depth| format!("a:\n  {}{}", "[".repeat(depth), "]".repeat(depth));
+        assert!(parse(&nested(100)).is_ok());
+        for text in [
+            nested(128),
+            nested(50_000),
+            format!("\n{}a", "- ".repeat(50_000)),
+        ] {
+            assert_eq!(parse(&text), Err(YamlError::TooDeep { line: 2 }));
+        }
+    }
+
+    #[test]
+    fn the_expansion_of_aliases_is_limited() {
+        let mut doubling = "a0: &a0 []\n".to_owned();
+        for level in 1..40 {
+            let below = level - 1;
+            writeln!(doubling, "a{level}: &a{level} [*a{below}, *a{below}]").expect("in memory");
+        }
+        let long_text = format!("- &a {}\n{}", "x".repeat(1 << 14), "- *a\n".repeat(2_000));
+        for text in [&doubling, &long_text, "&a [*a]"] {
+            assert!(matches!(parse(text), Err(YamlError::TooLarge { .. })));
+        }
+    }
+
+    #[test]
+    fn a_redacted_error_quotes_no_secret() {
+        for secret in [
+            "c2VjcmV0IGtleQ==",
+            "1234567890",
+            "123456789012345678901",
+            "1234567.891",
+        ] {
+            let error = Yaml::parse::<Vec<String>>(secret).expect_err("not a list");
+            assert!(error.to_string().contains(secret), "{error}");
+            assert!(!error.redacted().to_string().contains(secret));
+        }
+    }
+}

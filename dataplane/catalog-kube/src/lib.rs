@@ -48,7 +48,7 @@ use anabranch_crds::DataStream;
 use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_domain::catalog::{Account, Change, ObjectKey, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
-use anabranch_domain::{ShardId, StreamName};
+use anabranch_domain::{PodName, ShardId, StreamName};
 use anabranch_process::Clock;
 use arc_swap::ArcSwap;
 pub use cached::CatalogObjects;
@@ -519,6 +519,12 @@ impl Catalog for KubernetesCatalog {
 
     fn is_current(&self) -> bool {
         self.shared.is_watching()
+    }
+
+    /// Without a pool for new streams, each gets new pods.
+    fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
+        let pool = self.shared.config.new_streams.pool.as_deref();
+        pool.is_some_and(|pool| pod.stateful_set().strip_suffix("-shards") == Some(pool))
     }
 
     fn limits_of(&self, stream: &Stream) -> ShardLimits {

@@ -57,6 +57,16 @@ pub fn require(needed: FeatureLevel, pods: &PodLevels) -> Result<(), LevelNotRea
     }
 }
 
+/// Like [`require`] for the pods of one pool, but does not wait for silent pods once another pod has reported the level. They
+/// have the same template, so the rollout replaces any that returns with an older release.
+///
+/// Only for a feature that an older pod does not harm until then.
+pub fn require_of_pool(needed: FeatureLevel, pods: &PodLevels) -> Result<(), LevelNotReached> {
+    let mut reported = pods.clone();
+    reported.retain(|_, level| level.is_some());
+    require(needed, if reported.is_empty() { pods } else { &reported })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -87,6 +97,23 @@ mod tests {
         assert_eq!(
             require_2(&[Some(2), None, Some(2)]),
             Err(LevelNotReached::Unknown { pod: pod(1) })
+        );
+    }
+
+    #[test]
+    fn a_pool_waits_for_older_pods_and_for_one_answer() {
+        let of_pool = |levels: [Option<u32>; 3]| {
+            let pods = (0..).map(pod).zip(levels.map(|it| it.map(FeatureLevel)));
+            require_of_pool(FeatureLevel(2), &pods.collect())
+        };
+        assert_eq!(of_pool([Some(2), None, Some(2)]), Ok(()));
+        assert!(matches!(
+            of_pool([Some(2), None, Some(1)]),
+            Err(LevelNotReached::OlderPod { .. })
+        ));
+        assert_eq!(
+            of_pool([None; 3]),
+            Err(LevelNotReached::Unknown { pod: pod(0) })
         );
     }
 

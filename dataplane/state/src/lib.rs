@@ -16,6 +16,7 @@
 //! * The newest record of each key stays in the log. Each append names the oldest record that is still needed, and the
 //!   retention of every replica trims the log before it.
 
+mod load;
 mod log;
 mod log_index;
 mod machine;
@@ -24,6 +25,6 @@ mod replicated;
 mod states;
 
 pub use log::{ShardLog, StateLog, needed_since};
-pub use machine::{Change, Executed, Restore, StateMachine, Values};
+pub use machine::{ATOMIC_BYTES_MAX, Change, Executed, Restore, StateMachine, Values};
 pub use replicated::ReplicatedState;
 pub use states::LocalStates;

@@ -6,6 +6,10 @@ use anabranch_domain::Timestamp;
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use bytes::Bytes;
 
+/// An append must fit into one message between replicas, which has 24 MiB, together with the old records that it writes again.
+pub const ATOMIC_BYTES_MAX: u64 = 16 << 20;
+const RECORD_OVERHEAD_BYTES: usize = 16;
+
 /// All stored keys with their values.
 pub type Values = BTreeMap<Bytes, Bytes>;
 
@@ -16,7 +20,15 @@ pub struct Change {
     pub value: Option<Bytes>,
 }
 
-/// The result of a request. All changes are stored together or not at all.
+impl Change {
+    /// At least the bytes that the change takes in the log.
+    pub fn stored_len(&self) -> u64 {
+        (RECORD_OVERHEAD_BYTES + self.key.len() + self.value.as_ref().map_or(0, Bytes::len)) as u64
+    }
+}
+
+/// The result of a request. Changes of up to [`ATOMIC_BYTES_MAX`] are stored together or not at all. Of more, a first part may
+/// be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
     pub response: StateResponse,
@@ -36,8 +48,8 @@ pub trait StateMachine: Send + 'static {
         now: Timestamp,
     ) -> Result<Executed, StateError>;
 
-    /// Removes what has expired. Called about once a minute.
-    fn expire(&mut self, now: Timestamp) -> Vec<Change>;
+    /// Removes what has expired. Called about once a minute. `now` has certainly come.
+    fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change>;
 }
 
 /// Restores a state machine from stored values.

@@ -3,39 +3,42 @@
 //! Requests execute in memory, one after another. A background task appends their changes: all that arrived while the
 //! previous append was written go into the next one. Each request gets its response when its append is committed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use anabranch_domain::{Record, Timestamp};
 use anabranch_process::Clock;
-use anabranch_shard_api::{ReadError, StateError, StateRequest, StateResponse};
+use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use prometheus::IntGauge;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::{debug, info, warn};
 
+use crate::load::{StoredState, read_log};
 use crate::log::StateLog;
 use crate::log_index::LogIndex;
-use crate::machine::{Change, Restore, StateMachine, Values};
+use crate::machine::{ATOMIC_BYTES_MAX, Change, Restore, StateMachine, Values};
 use crate::record::Stored;
 
-/// One append takes no more requests at this size. A single request may be larger.
+/// The requests in one append. A single request may be larger.
 const APPEND_BYTES_MAX: u64 = 4 << 20;
-/// Old records that an append writes again, at least.
+/// An append writes as many bytes of old records again as it has new ones, within these bounds.
 const REWRITE_BYTES_MIN: u64 = 64 << 10;
+const REWRITE_BYTES_MAX: u64 = 2 << 20;
 /// How often expired keys are removed.
 const EXPIRE_INTERVAL: Duration = Duration::from_mins(1);
 /// The state leaves the memory after this time without a request. The next request reads the log again.
 const IDLE_MAX: Duration = Duration::from_mins(10);
 
 /// The state of one internal shard.
+#[derive(Clone)]
 pub struct ReplicatedState {
     log: Arc<dyn StateLog>,
     restore: Arc<dyn Restore>,
     clock: Arc<dyn Clock>,
     size: IntGauge,
     /// The async lock lets one request load the state while the others wait.
-    loaded: tokio::sync::Mutex<Option<Arc<Loaded>>>,
+    loaded: Arc<tokio::sync::Mutex<Option<Arc<Loaded>>>>,
 }
 
 /// State that was read from the log.
@@ -82,7 +85,7 @@ impl ReplicatedState {
             restore,
             clock,
             size,
-            loaded: tokio::sync::Mutex::default(),
+            loaded: Arc::default(),
         }
     }
 
@@ -116,66 +119,34 @@ impl ReplicatedState {
     }
 
     async fn loaded(&self) -> Result<Arc<Loaded>, StateError> {
-        let mut slot = self.loaded.lock().await;
+        let mut slot = Arc::clone(&self.loaded).lock_owned().await;
         if let Some(loaded) = slot.as_ref().filter(|loaded| loaded.is_usable()) {
             return Ok(Arc::clone(loaded));
         }
-        let state = self.load().await?;
-        let loaded = Arc::new(Loaded {
-            state: Mutex::new(Some(state)),
-            has_requests: Notify::new(),
+        // A task goes on when its request times out. Otherwise a large state would never be loaded.
+        let this = self.clone();
+        let loading = tokio::spawn(async move {
+            let loaded = Arc::new(Loaded {
+                state: Mutex::new(Some(this.load().await?)),
+                has_requests: Notify::new(),
+            });
+            *slot = Some(Arc::clone(&loaded));
+            tokio::spawn(write_changes(Arc::clone(&loaded), this.log, this.clock));
+            Ok(loaded)
         });
-        *slot = Some(Arc::clone(&loaded));
-        let (log, clock) = (Arc::clone(&self.log), Arc::clone(&self.clock));
-        tokio::spawn(write_changes(Arc::clone(&loaded), log, clock));
-        Ok(loaded)
+        loading.await.map_err(|_| stopped())?
     }
 
-    /// Reads the whole log.
     async fn load(&self) -> Result<State, StateError> {
         let started = Instant::now();
-        let (mut values, mut index) = (Values::new(), LogIndex::default());
-        let mut next_ordinal = 0;
-        loop {
-            let batch = self.log.read(next_ordinal).await?;
-            let mut appended = None;
-            for record in batch.records() {
-                let record = record.map_err(ReadError::from)?;
-                let bytes = record.data.len() as u64;
-                let stored = Stored::decode(record.data).map_err(|error| {
-                    StateError::Failed(format!(
-                        "record {} of the state log {error}: start the release that wrote it",
-                        record.ordinal
-                    ))
-                });
-                match stored? {
-                    Stored::Change(Change { key, value }) => {
-                        set(&mut index, record.ordinal, &key, value.is_some(), bytes);
-                        match value {
-                            Some(value) => values.insert(key, value),
-                            None => values.remove(&key),
-                        };
-                    }
-                    Stored::NeededSince(_) => {}
-                }
-                let (first, arrival, total) =
-                    appended.get_or_insert((record.ordinal, record.arrival, 0));
-                if *arrival == record.arrival {
-                    *total += bytes;
-                } else {
-                    index.appended(*first, *arrival, *total);
-                    appended = Some((record.ordinal, record.arrival, bytes));
-                }
-            }
-            if let Some((first, arrival, total)) = appended {
-                index.appended(first, arrival, total);
-            }
-            next_ordinal = batch.next.ordinal;
-            if batch.is_at_end() && self.log.confirm().await? == next_ordinal {
-                break;
-            }
-        }
-        let machine = self.restore.restore(&values)?;
+        let StoredState {
+            values,
+            index,
+            next_ordinal,
+        } = read_log(&*self.log).await?;
+        let restore = Arc::clone(&self.restore);
+        let (machine, values) = run(&*self.log, move || (restore.restore(&values), values)).await?;
+        let machine = machine?;
         info!(keys = values.len(), took = ?started.elapsed(), "read the state from its log");
         let mut size = StateSize {
             total: self.size.clone(),
@@ -190,14 +161,6 @@ impl ReplicatedState {
             next_ordinal,
             executed: Vec::new(),
         })
-    }
-}
-
-fn set(index: &mut LogIndex, ordinal: u64, key: &bytes::Bytes, is_set: bool, bytes: u64) {
-    if is_set {
-        index.set(ordinal, key, bytes);
-    } else {
-        index.delete(key);
     }
 }
 
@@ -228,8 +191,13 @@ impl Loaded {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Does not wait for a request that is being executed, which would block an async thread.
     fn is_usable(&self) -> bool {
-        self.lock().is_some()
+        match self.state.try_lock() {
+            Ok(state) => state.is_some(),
+            Err(TryLockError::WouldBlock) => true,
+            Err(TryLockError::Poisoned(state)) => state.into_inner().is_some(),
+        }
     }
 
     /// Executes a request unless another one is being executed.
@@ -259,7 +227,7 @@ impl Loaded {
     /// Removes what has expired.
     fn expire(&self, now: Timestamp) {
         if let Some(state) = self.lock().as_mut() {
-            let expired = state.machine.expire(now);
+            let expired = state.machine.expire(&state.values, now);
             if !expired.is_empty() {
                 // No caller waits for the result.
                 drop(state.add(expired));
@@ -329,6 +297,21 @@ impl State {
                 None => self.values.remove(key),
             };
         }
+        let mut part = Vec::new();
+        let mut bytes = 0;
+        for change in changes {
+            bytes += change.stored_len();
+            if bytes > ATOMIC_BYTES_MAX && !part.is_empty() {
+                // If this part fails, so does the last one, for which the caller waits.
+                drop(self.queue(std::mem::take(&mut part)));
+                bytes = change.stored_len();
+            }
+            part.push(change);
+        }
+        self.queue(part)
+    }
+
+    fn queue(&mut self, changes: Vec<Change>) -> Committed {
         let (committed, receiver) = oneshot::channel();
         self.executed.push(ExecutedRequest { changes, committed });
         receiver
@@ -338,9 +321,9 @@ impl State {
     fn next_append(&mut self) -> Option<PendingAppend> {
         let mut bytes = 0;
         let fitting = self.executed.iter().take_while(|request| {
-            let fits = bytes < APPEND_BYTES_MAX;
-            bytes += request.changes.iter().map(size).sum::<u64>();
-            fits
+            let is_first = bytes == 0;
+            bytes += request.changes.iter().map(Change::stored_len).sum::<u64>();
+            is_first || bytes <= APPEND_BYTES_MAX
         });
         let count = fitting.count();
         let requests: Vec<_> = self.executed.drain(..count).collect();
@@ -356,9 +339,10 @@ impl State {
             // Other requests may have changed the values since. Writing them now would separate them from the other
             // changes of these requests.
             if self.executed.is_empty() {
-                let outdated = self
-                    .index
-                    .outdated(first_ordinal, bytes.max(REWRITE_BYTES_MIN));
+                let outdated = self.index.outdated(
+                    first_ordinal,
+                    bytes.clamp(REWRITE_BYTES_MIN, REWRITE_BYTES_MAX),
+                );
                 for key in outdated {
                     let value = self.values.get(&key).cloned();
                     self.record(first_ordinal, Change { key, value }, &mut records);
@@ -381,13 +365,13 @@ impl State {
         let (key, is_set) = (change.key.clone(), change.value.is_some());
         let record = Stored::Change(change).encode();
         let bytes = record.data.len() as u64;
-        set(&mut self.index, ordinal, &key, is_set, bytes);
+        if is_set {
+            self.index.set(ordinal, &key, bytes);
+        } else {
+            self.index.delete(&key);
+        }
         records.push(record);
     }
-}
-
-fn size(change: &Change) -> u64 {
-    (change.key.len() + change.value.as_ref().map_or(0, bytes::Bytes::len)) as u64
 }
 
 /// Appends the changes of executed requests until the state is discarded.
@@ -401,14 +385,18 @@ async fn write_changes(loaded: Arc<Loaded>, log: Arc<dyn StateLog>, clock: Arc<d
         } else if last_request.elapsed() >= IDLE_MAX && loaded.discard_if_idle() {
             debug!("state was idle and left the memory");
             return;
-        } else {
-            let (expiring, now) = (Arc::clone(&loaded), clock.now());
+        }
+        if Instant::now() >= next_expiry {
+            let (expiring, now) = (Arc::clone(&loaded), clock.earliest());
             if run(&*log, move || expiring.expire(now)).await.is_err() {
                 return;
             }
             next_expiry = Instant::now() + EXPIRE_INTERVAL;
         }
-        while let Some(append) = next_append(&loaded) {
+        while let Some(append) = with_state(&loaded, &*log, State::next_append)
+            .await
+            .flatten()
+        {
             if let Err(error) = write(&loaded, &*log, append).await {
                 return loaded.discard(&error);
             }
@@ -416,13 +404,25 @@ async fn write_changes(loaded: Arc<Loaded>, log: Arc<dyn StateLog>, clock: Arc<d
     }
 }
 
-fn next_append(loaded: &Loaded) -> Option<PendingAppend> {
-    loaded.lock().as_mut()?.next_append()
+/// Waits for a long request on a blocking thread: a shard pod may have one async thread for all its shards. `None` if the state
+/// was discarded.
+async fn with_state<T: Send + 'static>(
+    loaded: &Arc<Loaded>,
+    log: &dyn StateLog,
+    work: impl FnOnce(&mut State) -> T + Send + 'static,
+) -> Option<T> {
+    if let Ok(mut state) = loaded.state.try_lock() {
+        return state.as_mut().map(work);
+    }
+    let loaded = Arc::clone(loaded);
+    run(log, move || loaded.lock().as_mut().map(work))
+        .await
+        .ok()?
 }
 
 /// Writes an append and responds to its requests.
 async fn write(
-    loaded: &Loaded,
+    loaded: &Arc<Loaded>,
     log: &dyn StateLog,
     append: PendingAppend,
 ) -> Result<(), StateError> {
@@ -436,11 +436,11 @@ async fn write(
     } else {
         let bytes = records.iter().map(|record| record.data.len() as u64).sum();
         let appended = log.append(first_ordinal, records).await;
-        appended.map_err(StateError::from).map(|arrival| {
-            if let Some(state) = loaded.lock().as_mut() {
-                state.index.appended(first_ordinal, arrival, bytes);
-            }
-        })
+        if let Ok(arrival) = appended {
+            let note = move |state: &mut State| state.index.appended(first_ordinal, arrival, bytes);
+            with_state(loaded, log, note).await;
+        }
+        appended.map(drop).map_err(StateError::from)
     };
     if let Err(error) = &written {
         warn!(%error, "changes of the state not written, reading it again");

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use anabranch_domain::{InitialState, ShardUid};
+use anabranch_domain::{Bootstrap, InitialState, ShardUid};
 use anabranch_process::SystemClock;
-use anabranch_shard::{ShardLimits, ShardRegistry};
-use anabranch_shard_api::{AppendError, ReadBatch};
+use anabranch_shard::{ShardLimits, ShardRegistry, StateHost};
+use anabranch_shard_api::{AppendError, KeyFile, ReadBatch, ReadError};
 use anabranch_store::MemoryStore;
 use anabranch_store::entry::KeyRing;
 use bytes::Bytes;
@@ -16,9 +16,9 @@ use proptest::prelude::*;
 use super::*;
 use crate::log::ShardLog;
 use crate::machine::Executed;
-use crate::needed_since;
+use crate::{LocalStates, needed_since};
 
-/// Counters by name. `Add` increments one, `Get` reads it, and `Clear` deletes it. All respond with the new value.
+/// Counters by name. `Add` increments one, `Get` reads it, `Clear` deletes it, and `ClearAll` all. They respond with the new value.
 struct Counters(HashMap<Bytes, u64>);
 
 struct RestoreCounters;
@@ -50,6 +50,10 @@ impl StateMachine for Counters {
                 self.0.remove(&key);
                 (0, vec![Change { key, value: None }])
             }
+            "ClearAll" => {
+                let keys = self.0.drain().map(|(key, _)| Change { key, value: None });
+                (0, keys.collect())
+            }
             _ => {
                 let number = before.unwrap_or(0) + 1;
                 self.0.insert(key.clone(), number);
@@ -66,7 +70,7 @@ impl StateMachine for Counters {
         })
     }
 
-    fn expire(&mut self, _: Timestamp) -> Vec<Change> {
+    fn expire(&mut self, _: &Values, _: Timestamp) -> Vec<Change> {
         Vec::new()
     }
 }
@@ -92,6 +96,11 @@ impl StateLog for FaultyLog {
         first_ordinal: u64,
         records: Vec<Record>,
     ) -> Result<Timestamp, AppendError> {
+        let bytes: usize = records.iter().map(|record| record.data.len()).sum();
+        assert!(
+            bytes < 24 << 20,
+            "no message between replicas has {bytes} bytes"
+        );
         let fault = self.next_append.swap(WORKS, Ordering::Relaxed);
         let lost = || AppendError::OutcomeUnknown("lost".to_owned());
         if fault == FAILS_BEFORE_WRITING {
@@ -120,7 +129,7 @@ impl StateLog for FaultyLog {
 
 /// One log, and the processes that believe to lead it.
 struct World {
-    registry: ShardRegistry,
+    registry: Arc<ShardRegistry>,
     next_append: Arc<AtomicU8>,
     leaders: Vec<ReplicatedState>,
 }
@@ -134,7 +143,7 @@ impl World {
             Arc::new(SystemClock),
         );
         let mut world = Self {
-            registry,
+            registry: Arc::new(registry),
             next_append: Arc::default(),
             leaders: Vec::new(),
         };
@@ -305,4 +314,93 @@ async fn the_log_is_trimmed_up_to_the_oldest_needed_record() {
     let restarted = world.leader();
     assert_eq!(call(&restarted, "Get", "old").await.expect("read"), 1);
     assert_eq!(call(&restarted, "Get", large).await.expect("read"), 60);
+}
+
+#[tokio::test]
+async fn a_replica_that_left_and_returned_serves_the_state() {
+    let world = World::new(0);
+    let states = LocalStates::new(
+        Arc::clone(&world.registry),
+        Arc::new(RestoreCounters),
+        Arc::new(KeyFile::none()),
+        Arc::new(SystemClock),
+        &prometheus::Registry::new(),
+    );
+    let states = states.expect("registered");
+    for _ in 0..2 {
+        let request = StateRequest {
+            operation: "Add".to_owned(),
+            body: Bytes::from_static(b"a"),
+        };
+        let added = StateHost::execute(&states, world.shard(), None, request).await;
+        assert_eq!(added.expect("added").body, "1");
+        let uid = world.shard().uid();
+        world.registry.destroy(uid).await.expect("destroyed");
+        let initial = InitialState::open(Timestamp::from_millis(1));
+        world.registry.register(uid, initial, Bootstrap::default());
+    }
+}
+
+#[tokio::test]
+async fn changes_that_exceed_a_message_take_several_appends() {
+    let world = World::new(1);
+    let keys = (b'a'..=b'z').map(|it| &*char::from(it).to_string().repeat(1 << 20).leak());
+    let keys: Vec<&'static str> = keys.collect();
+    for key in &keys {
+        call(&world.leaders[0], "Add", key).await.expect("added");
+    }
+    call(&world.leaders[0], "ClearAll", "")
+        .await
+        .expect("cleared");
+    let restarted = world.leader();
+    for key in keys {
+        assert_eq!(call(&restarted, "Get", key).await.expect("read"), 0);
+    }
+}
+
+#[tokio::test]
+async fn the_state_is_loaded_although_its_request_gives_up() {
+    let world = World::new(1);
+    let leader = &world.leaders[0];
+    tokio::select! {
+        biased;
+        _ = call(leader, "Get", "a") => panic!("the first request waits for the log"),
+        () = std::future::ready(()) => {}
+    }
+    assert!(leader.loaded.lock().await.is_some());
+}
+
+#[tokio::test]
+async fn an_unknown_record_stops_the_state_only_while_it_is_needed() {
+    let world = World::new(1);
+    call(&world.leaders[0], "Add", "old").await.expect("added");
+    let log = ShardLog::new(world.shard());
+    let append = async |records: Vec<Record>| {
+        // Each append gets its own arrival time.
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        let next = log.confirm().await.expect("confirmed");
+        log.append(next, records).await.expect("appended")
+    };
+    let needed = |since| Stored::NeededSince(since).encode();
+    let unknown = Record {
+        data: Bytes::from_static(b"\x09"),
+        ..needed(Timestamp::EPOCH)
+    };
+    let of_unknown = append(vec![unknown, needed(Timestamp::EPOCH)]).await;
+    let change = Stored::Change(Change {
+        key: Bytes::from_static(b"new"),
+        value: Some(Bytes::from_static(b"7")),
+    });
+    let of_change = append(vec![change.encode(), needed(of_unknown)]).await;
+    let error = call(&world.leader(), "Get", "new")
+        .await
+        .expect_err("unknown");
+    assert!(
+        error.to_string().contains("has the unknown kind 9"),
+        "{error}"
+    );
+
+    append(vec![needed(of_change)]).await;
+    assert_eq!(call(&world.leader(), "Add", "new").await.expect("added"), 8);
+    assert_eq!(call(&world.leader(), "Get", "old").await.expect("read"), 0);
 }

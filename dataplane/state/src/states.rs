@@ -29,6 +29,7 @@ pub struct LocalStates {
 
 #[derive(Clone)]
 struct LocalState {
+    shard: Arc<ShardHandle>,
     log: Arc<ShardLog>,
     replicated: Arc<ReplicatedState>,
 }
@@ -58,8 +59,15 @@ impl LocalStates {
 
     fn state(&self, shard: Arc<ShardHandle>) -> LocalState {
         let mut by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
+        // A replica that leaves this process and returns gets another handle. The earlier one fails for good.
+        if by_shard
+            .get(&shard.uid())
+            .is_some_and(|state| !Arc::ptr_eq(&state.shard, &shard))
+        {
+            by_shard.remove(&shard.uid());
+        }
         let state = by_shard.entry(shard.uid()).or_insert_with(|| {
-            let log = Arc::new(ShardLog::new(shard));
+            let log = Arc::new(ShardLog::new(Arc::clone(&shard)));
             let replicated = ReplicatedState::new(
                 Arc::clone(&log) as Arc<dyn StateLog>,
                 Arc::clone(&self.restore),
@@ -67,6 +75,7 @@ impl LocalStates {
                 self.size.clone(),
             );
             LocalState {
+                shard,
                 log,
                 replicated: Arc::new(replicated),
             }

@@ -1,20 +1,32 @@
-//! The stored definition of a table, and its conversion from and to requests.
+//! The stored definition of a table, and its conversion from descriptions.
 
-use dynoxide::Database;
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::database::Database;
 use crate::error::Refusal;
+use crate::item::StoredItem;
+
+pub(crate) const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
+pub(crate) const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
 
 /// Members of a table description that `CreateTable` accepts in the same form.
-const TABLE_MEMBERS: [&str; 4] = [
+const TABLE_MEMBERS: [&str; 5] = [
     "TableName",
     "KeySchema",
     "AttributeDefinitions",
     "DeletionProtectionEnabled",
+    "OnDemandThroughput",
 ];
 /// The same for the description of an index.
 const INDEX_MEMBERS: [&str; 3] = ["IndexName", "KeySchema", "Projection"];
+const CAPACITY_CHANGES: [&str; 3] = [
+    "LastIncreaseDateTime",
+    "LastDecreaseDateTime",
+    "NumberOfDecreasesToday",
+];
 
 /// Everything about a table except its items. Stored as JSON. Its version is also that of the items.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -33,6 +45,12 @@ pub(crate) struct Definition {
     pub point_in_time_recovery: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<Value>,
+    /// The [`CAPACITY_CHANGES`] in the description of the table's capacity. Times are in whole seconds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub capacity_changes: BTreeMap<String, u64>,
+    /// Throughput that the library does not keep, by the name of the global index. The table has the empty name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub throughput: BTreeMap<String, BTreeMap<String, u64>>,
     /// The members that other releases have added. Each change of the table keeps them.
     #[serde(flatten)]
     pub unknown: Map<String, Value>,
@@ -45,12 +63,14 @@ impl Definition {
         table: &str,
         before: Option<&Self>,
     ) -> Result<Self, Refusal> {
-        let by_name = json!({ "TableName": table });
-        let described = database.describe_table(request(&by_name)?)?.table;
-        let time_to_live = database.describe_time_to_live(request(&by_name)?)?;
-        let arn = json!({ "ResourceArn": described.table_arn });
-        let tags = database.list_tags_of_resource(request(&arn)?)?.tags;
-        let described = to_value(&described)?;
+        let described = to_value(&database.describe(table)?)?;
+        let metadata = database.storage.get_table_metadata(table)?;
+        let tags = database.storage.get_tags(table)?;
+        let changes = CAPACITY_CHANGES.into_iter().filter_map(|name| {
+            let number = described["ProvisionedThroughput"][name].as_f64()?;
+            let whole = std::time::Duration::try_from_secs_f64(number).ok()?;
+            (whole.as_secs() > 0).then(|| (name.to_owned(), whole.as_secs()))
+        });
         Ok(Self {
             create: create_request(&described),
             table_id: before.map_or_else(|| described["TableId"].clone(), |it| it.table_id.clone()),
@@ -58,26 +78,47 @@ impl Definition {
                 || described["CreationDateTime"].clone(),
                 |it| it.created.clone(),
             ),
-            time_to_live: time_to_live.time_to_live_description.attribute_name,
+            time_to_live: metadata.and_then(|it| it.ttl_attribute),
             point_in_time_recovery: before.is_some_and(|it| it.point_in_time_recovery),
             tags: tags.iter().map(to_value).collect::<Result<_, _>>()?,
+            capacity_changes: changes.collect(),
+            throughput: before.map(|it| it.throughput.clone()).unwrap_or_default(),
             unknown: before.map(|it| it.unknown.clone()).unwrap_or_default(),
         })
     }
 
-    /// Creates the table in an empty database.
-    pub(crate) fn restore(&self, database: &Database, table: &str) -> Result<(), Refusal> {
-        let mut create = self.create.clone();
-        if !self.tags.is_empty() {
-            create["Tags"] = self.tags.clone().into();
+    /// The partition key, then the sort key.
+    pub(crate) fn key_names(&self) -> impl Iterator<Item = &str> {
+        attribute_names(&self.create["KeySchema"])
+    }
+
+    /// `kind` is [`GLOBAL_INDEXES`] or [`LOCAL_INDEXES`].
+    pub(crate) fn indexes(&self, kind: &str) -> std::slice::Iter<'_, Value> {
+        elements(&self.create[kind])
+    }
+
+    /// The global indexes that leave out `item`, because it has their key with another type or empty. An index that is added
+    /// later than the item may do so.
+    pub(crate) fn violated_indexes(&self, item: &StoredItem) -> Vec<&str> {
+        let violates = |name: &str| {
+            let mut attributes = elements(&self.create["AttributeDefinitions"]);
+            let declared = attributes.find(|it| it["AttributeName"] == name);
+            let declared = declared.and_then(|it| it["AttributeType"].as_str());
+            item.get(name).is_some_and(|it| it.key_type() != declared)
+        };
+        self.indexes(GLOBAL_INDEXES)
+            .filter(|index| attribute_names(&index["KeySchema"]).any(violates))
+            .map(index_name)
+            .collect()
+    }
+
+    /// The description of the provisioned capacity, as JSON.
+    pub(crate) fn capacity(&self) -> Option<String> {
+        let mut capacity = self.create["ProvisionedThroughput"].as_object()?.clone();
+        for (name, number) in &self.capacity_changes {
+            capacity.insert(name.clone(), (*number).into());
         }
-        database.create_table(request(&create)?)?;
-        if let Some(attribute) = &self.time_to_live {
-            let specification = json!({ "AttributeName": attribute, "Enabled": true });
-            let update = json!({ "TableName": table, "TimeToLiveSpecification": specification });
-            database.update_time_to_live(request(&update)?)?;
-        }
-        Ok(())
+        Some(Value::Object(capacity).to_string())
     }
 }
 
@@ -89,6 +130,19 @@ pub(crate) fn to_value(value: &impl Serialize) -> Result<Value, Refusal> {
     serde_json::to_value(value).map_err(|error| Refusal::Internal(error.to_string()))
 }
 
+/// Empty unless `list` is one.
+pub(crate) fn elements(list: &Value) -> std::slice::Iter<'_, Value> {
+    list.as_array().map_or(&[][..], Vec::as_slice).iter()
+}
+
+pub(crate) fn index_name(index: &Value) -> &str {
+    index["IndexName"].as_str().unwrap_or_default()
+}
+
+fn attribute_names(key_schema: &Value) -> impl Iterator<Item = &str> {
+    elements(key_schema).filter_map(|it| it["AttributeName"].as_str())
+}
+
 /// The request that creates a table with this description.
 fn create_request(described: &Value) -> Value {
     let mut create = members(described, &TABLE_MEMBERS);
@@ -98,13 +152,22 @@ fn create_request(described: &Value) -> Value {
     } else {
         create.insert("ProvisionedThroughput".to_owned(), capacity(described));
     }
-    for kind in ["GlobalSecondaryIndexes", "LocalSecondaryIndexes"] {
+    create.extend(members(&described["TableClassSummary"], &["TableClass"]));
+    if let Some(encryption) = described.get("SSEDescription") {
+        let specification = json!({
+            "Enabled": encryption["Status"] == "ENABLED",
+            "SSEType": encryption["SSEType"],
+            "KMSMasterKeyId": encryption["KMSMasterKeyArn"],
+        });
+        create.insert("SSESpecification".to_owned(), specification);
+    }
+    for kind in [GLOBAL_INDEXES, LOCAL_INDEXES] {
         let Some(indexes) = described[kind].as_array().filter(|list| !list.is_empty()) else {
             continue;
         };
         let indexes = indexes.iter().map(|index| {
             let mut members = members(index, &INDEX_MEMBERS);
-            if kind == "GlobalSecondaryIndexes" && !is_on_demand {
+            if kind == GLOBAL_INDEXES && !is_on_demand {
                 members.insert("ProvisionedThroughput".to_owned(), capacity(index));
             }
             Value::Object(members)
@@ -124,8 +187,8 @@ fn members(described: &Value, names: &[&str]) -> Map<String, Value> {
 }
 
 /// The capacity of a table or index. It has no effect, but DynamoDB requires at least one unit.
-fn capacity(described: &Value) -> Value {
-    let units = |name: &str| described["ProvisionedThroughput"][name].as_u64();
+pub(crate) fn capacity(described: &Value) -> Value {
+    let units = |name: &str| described["ProvisionedThroughput"][name].as_i64();
     json!({
         "ReadCapacityUnits": units("ReadCapacityUnits").unwrap_or(1).max(1),
         "WriteCapacityUnits": units("WriteCapacityUnits").unwrap_or(1).max(1),

@@ -1,8 +1,10 @@
 //! Errors of the DynamoDB API.
 
 use anabranch_shard_api::StateError;
+use anabranch_wire::dynamodb::limits::InvalidRequest;
 use bytes::Bytes;
 use dynoxide::DynoxideError;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Why a request has no output.
@@ -23,11 +25,25 @@ impl Refusal {
         Self::Client(body.to_string().into())
     }
 
+    pub(crate) fn invalid(message: &str) -> Self {
+        Self::new("ValidationException", message)
+    }
+
+    pub(crate) fn into_internal(self) -> Self {
+        Self::Internal(self.into_state_error().to_string())
+    }
+
     pub(crate) fn into_state_error(self) -> StateError {
         match self {
             Self::Client(body) => StateError::Failed(String::from_utf8_lossy(&body).into_owned()),
             Self::Internal(text) => StateError::Failed(text),
         }
+    }
+}
+
+impl From<InvalidRequest> for Refusal {
+    fn from(invalid: InvalidRequest) -> Self {
+        Self::Client(invalid.body())
     }
 }
 
@@ -45,6 +61,12 @@ impl From<DynoxideError> for Refusal {
         };
         Self::Client(error.to_json().into())
     }
+}
+
+pub(crate) fn to_json(value: &impl Serialize) -> Result<Bytes, Refusal> {
+    let json = serde_json::to_vec(value).map_err(|error| Refusal::Internal(error.to_string()))?;
+    // Stored values stay in memory, so they must not keep spare capacity.
+    Ok(json.into_boxed_slice().into())
 }
 
 /// Parses a request. The library marks some errors with a prefix that selects the type of the error.

@@ -1,13 +1,9 @@
 //! The stored values of tables and positions, and those of other releases.
 
 use anabranch_consumers::{LIST_LEASES, STORE_POSITIONS};
-use anabranch_domain::Timestamp;
-use anabranch_shard_api::StateRequest;
-use anabranch_state::{Change, Restore as _, StateMachine, Values};
-use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::RestoreTables;
+use crate::support_test::State;
 
 /// These values are on disks: they never change.
 const DEFINITION: &str = r#"{"create":{"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"S"},{"AttributeName":"n","AttributeType":"N"}],"BillingMode":"PAY_PER_REQUEST","DeletionProtectionEnabled":false,"KeySchema":[{"AttributeName":"k","KeyType":"HASH"},{"AttributeName":"n","KeyType":"RANGE"}],"TableName":"app"},"created":1766000000.0,"pointInTimeRecovery":true,"tableId":"5f0c","tags":[{"Key":"team","Value":"a"}],"timeToLive":"expires"}"#;
@@ -15,54 +11,13 @@ const ITEM_KEY: &[u8] = b"iapp\0\0\0\0\x03S:xN:250031200000000000000000000000000
 const ITEM: &str = r#"{"b":{"B":"AKs="},"bs":{"BS":["AQ=="]},"k":{"S":"x"},"l":{"L":[{"NULL":true},{"BOOL":false}]},"m":{"M":{"a":{"N":"1.5"}}},"n":{"N":"120"},"ns":{"NS":["1","2"]},"ss":{"SS":["a","b"]}}"#;
 const POSITION: &str = r#"{"application":"c","key":"shardId-000000000000","owner":null,"checkpoint":"49","renewal":"1766000000","is_fan_out":true}"#;
 
-struct State {
-    machine: Box<dyn StateMachine>,
-    values: Values,
-}
+const TOKEN_KEY: &[u8] = b"f\0once";
+const TOKEN: &str =
+    r#"{"expires":1766000601,"digest":"fdce55acd43ac01d98bdca4939e13856","output":{}}"#;
+/// The members that release 743f1a3 does not write.
+const SETTINGS: &str = r#"{"capacityChanges":{"LastDecreaseDateTime":1766000000,"NumberOfDecreasesToday":1},"create":{"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"S"}],"DeletionProtectionEnabled":false,"KeySchema":[{"AttributeName":"k","KeyType":"HASH"}],"ProvisionedThroughput":{"ReadCapacityUnits":2,"WriteCapacityUnits":3},"SSESpecification":{"Enabled":true,"KMSMasterKeyId":"arn:aws:kms:us-east-1:000000000000:key/a","SSEType":"KMS"},"TableClass":"STANDARD","TableName":"app"},"created":1766000000.0,"tableId":"5f0c","tags":[{"Key":"team","Value":"a"}],"throughput":{"":{"ReadUnitsPerSecond":15000}}}"#;
 
 impl State {
-    fn restored(stored: &[(&[u8], &str)]) -> Self {
-        let copy = Bytes::copy_from_slice;
-        let values: Values = stored
-            .iter()
-            .map(|(key, value)| (copy(key), copy(value.as_bytes())))
-            .collect();
-        let tables = RestoreTables {
-            account: "000000000000".parse().expect("an account"),
-            region: "us-east-1".parse().expect("a region"),
-            table_bytes_max: 1 << 20,
-        };
-        Self {
-            machine: tables.restore(&values).expect("restored"),
-            values,
-        }
-    }
-
-    /// The output, or the error.
-    fn call(&mut self, operation: &str, body: &Value) -> Result<Value, String> {
-        let request = StateRequest {
-            operation: operation.to_owned(),
-            body: body.to_string().into(),
-        };
-        let now = Timestamp::from_secs(1_766_000_001);
-        let executed = self
-            .machine
-            .execute(&request, &self.values, now)
-            .expect("executed");
-        for Change { key, value } in executed.changes {
-            match value {
-                Some(value) => self.values.insert(key, value),
-                None => self.values.remove(&key),
-            };
-        }
-        let body = executed.response.body;
-        if executed.response.is_ok {
-            Ok(serde_json::from_slice(&body).unwrap_or_default())
-        } else {
-            Err(String::from_utf8_lossy(&body).into_owned())
-        }
-    }
-
     /// Stores the definition again, without a change.
     fn tag(&mut self) {
         let arn = "arn:aws:dynamodb:us-east-1:000000000000:table/app";
@@ -116,6 +71,48 @@ fn golden_values_are_read_and_written() {
 }
 
 #[test]
+fn golden_settings_and_tokens_are_read_and_written() {
+    let mut state = State::restored(&[(b"tapp", SETTINGS)]);
+    state.tag();
+    assert_eq!(state.values[&b"tapp"[..]], SETTINGS);
+
+    let put = json!({ "Put": { "TableName": "app", "Item": parsed(ITEM) } });
+    let transaction = json!({ "ClientRequestToken": "once", "TransactItems": [put] });
+    state.ok("TransactWriteItems", &transaction);
+    assert_eq!(state.values[TOKEN_KEY], TOKEN);
+    let mut state = State::restored(&[(b"tapp", SETTINGS), (TOKEN_KEY, TOKEN)]);
+    state.ok("TransactWriteItems", &transaction);
+    assert_eq!(state.values.len(), 2);
+    assert_eq!(state.ok(LIST_LEASES, &Value::Null), json!([]));
+}
+
+/// Release 743f1a3 accepted requests that left these values, and could not restore them.
+#[test]
+fn all_that_a_release_has_stored_is_restored() {
+    let index = |name: &str| {
+        let key = json!([{ "AttributeName": "m", "KeyType": "HASH" }]);
+        json!({ "IndexName": name, "KeySchema": key, "Projection": { "ProjectionType": "ALL" } })
+    };
+    let mut indexed = parsed(DEFINITION);
+    let indexes = (0..21).map(|number| index(&format!("index{number}")));
+    indexed["create"]["GlobalSecondaryIndexes"] = indexes.collect();
+    let attributes = indexed["create"]["AttributeDefinitions"].as_array_mut();
+    let attributes = attributes.expect("a list");
+    attributes
+        .extend(["m", "unused"].map(|it| json!({ "AttributeName": it, "AttributeType": "S" })));
+    for (definition, item) in [
+        (indexed.to_string().as_str(), ITEM),
+        (DEFINITION, &ITEM.replace(r#""k":{"S":"x"},"#, "")),
+        (DEFINITION, &ITEM.replace(r#""120""#, r#""7""#)),
+    ] {
+        let mut state = State::restored(&[(b"tapp", definition), (ITEM_KEY, item)]);
+        assert_eq!(state.ok("GetItem", &key())["Item"], parsed(ITEM));
+        state.ok("DeleteItem", &key());
+        assert_eq!(state.values.len(), 1);
+    }
+}
+
+#[test]
 fn new_members_keys_and_positions_are_kept() {
     let definition = definition_with("replicas", json!(["a"]));
     let mut state = State::restored(&[
@@ -141,11 +138,7 @@ fn an_unreadable_table_is_named_and_stops_nothing_else() {
             r#"{"k":{"S":"x"},"n":{"VECTOR":[1]}}"#,
             "the table app cannot be read (an item",
         ),
-        (
-            DEFINITION,
-            r#"{"k":{"S":"x"}}"#,
-            "the table app cannot be read",
-        ),
+        (DEFINITION, "[]", "the table app cannot be read"),
     ] {
         let mut state = State::restored(&[
             (b"tapp", definition),

@@ -29,6 +29,34 @@ pub(crate) fn key_text(value: &AttributeValue) -> Option<String> {
     }
 }
 
+/// The value that has this stored form.
+pub(crate) fn key_value(text: &str) -> Option<AttributeValue> {
+    match text.split_once(':')? {
+        ("S", text) => Some(AttributeValue::S(text.to_owned())),
+        ("B", hex) => {
+            let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+            let bytes = (0..hex.len()).step_by(2).map(byte);
+            bytes.collect::<Option<_>>().map(AttributeValue::B)
+        }
+        ("N", stored) => {
+            let (sign, positive) = match stored.split_at_checked(1)? {
+                ("0", negative) => ("-", complement(negative).collect()),
+                ("2", positive) => ("", positive.to_owned()),
+                _ => return Some(AttributeValue::N("0".to_owned())),
+            };
+            let (exponent, digits) = positive.split_at_checked(4)?;
+            let exponent = exponent.parse::<i64>().ok()? - EXPONENT_OFFSET;
+            Some(AttributeValue::N(format!("{sign}0.{digits}e{exponent}")))
+        }
+        _ => None,
+    }
+}
+
+fn complement(digits: &str) -> impl Iterator<Item = char> {
+    let complement = |digit| char::from(b'0' + b'9'.saturating_sub(digit));
+    digits.bytes().map(complement)
+}
+
 /// `text` is a number that the library has accepted: at most 38 significant digits, between 10^-130 and 10^126.
 fn number(text: &str) -> String {
     let (coefficient, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
@@ -46,10 +74,7 @@ fn number(text: &str) -> String {
         .saturating_add(count(digits) - count(fraction) + EXPONENT_OFFSET);
     let positive = format!("{exponent:04}{:0<DIGITS$}", digits.trim_end_matches('0'));
     if coefficient.starts_with('-') {
-        let complement = positive
-            .bytes()
-            .map(|digit| char::from(b'0' + b'9'.saturating_sub(digit)));
-        std::iter::once('0').chain(complement).collect()
+        std::iter::once('0').chain(complement(&positive)).collect()
     } else {
         format!("2{positive}")
     }
@@ -103,6 +128,8 @@ mod tests {
             for number in numbers {
                 assert_eq!(of_number(number), stored, "{number}");
             }
+            let value = key_value(stored).expect("a number");
+            assert_eq!(key_text(&value).as_deref(), Some(stored));
         }
     }
 

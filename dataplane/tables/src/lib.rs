@@ -4,18 +4,35 @@
 //! definitions of the tables. After a change of the leader, the database is created again from them. So the library
 //! decides about new requests only, and another version of it cannot change the past.
 //!
-//! **Invariant:** the stored values follow from the DynamoDB API, not from the library.
+//! **Invariants:**
+//! * The stored values follow from the DynamoDB API, not from the library.
+//! * After each request, the database in memory is what a restart would create from the stored values.
 
+mod database;
 mod definition;
 mod error;
 #[cfg(test)]
 mod formats_test;
+mod item;
+mod item_key;
 mod key_text;
+mod pipe_limits;
 mod pipe_state;
 mod positions;
+mod reads;
+#[cfg(test)]
+mod restart_test;
+mod sizes;
 mod stored_keys;
-mod stored_table;
+#[cfg(test)]
+mod support_test;
+mod table_changes;
 mod tables;
-mod warm_throughput;
+#[cfg(test)]
+mod tables_test;
+mod throughput;
+mod tokens;
+mod update_size;
+mod writes;
 
 pub use tables::RestoreTables;

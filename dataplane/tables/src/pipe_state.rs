@@ -1,41 +1,78 @@
 //! The leases and positions of pipes, for their workers, and the commands of users.
 
+use std::collections::BTreeMap;
+
 use anabranch_consumers::PIPE_POSITIONS;
-use anabranch_shard_api::{StateError, StateResponse};
-use anabranch_state::{Change, Executed, Values};
+use anabranch_shard_api::StateResponse;
+use anabranch_state::{ATOMIC_BYTES_MAX, Change, Executed, Values};
 use anabranch_wire::pipe_state::{
-    FILES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeLease, SKIPPED,
-    UpdatePipeInput, UpdatePipeOutput, WINDOWS, WritePipeStateInput, WritePipeStateOutput,
+    FILES, LEASES, ListPipeStateInput, PAUSED, PipeLease, SKIPPED, UpdatePipeInput,
+    UpdatePipeOutput, WINDOWS, WritePipeStateInput, WritePipeStateOutput,
 };
 use anabranch_wire::versioned_json::decode;
 use bytes::Bytes;
-use serde::Serialize;
-use serde_json::Value;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
 
+use crate::pipe_limits::{
+    self, ENTRY_BYTES_MAX, LISTED_BYTES_MAX, NAME_BYTES_MAX, PREFIXES_MAX, STATE_BYTES_MAX,
+};
+use crate::sizes::Sizes;
 use crate::stored_keys;
 
-/// The maximum size of an entry, in bytes of JSON. A window of a function has up to 1 MB of state.
-const ENTRY_BYTES_MAX: usize = 2 << 20;
+/// The output and the changes of a request, or why it is invalid.
+type Changed = Result<(Bytes, Vec<Change>), String>;
 
-pub(crate) fn list(body: &[u8], values: &Values) -> Result<Executed, StateError> {
-    let input: ListPipeStateInput = match serde_json::from_slice(body) {
-        Ok(input) => input,
-        Err(error) => return Ok(refused(&error.to_string())),
-    };
-    let entries = input.prefixes.iter();
-    let entries = entries.flat_map(|prefix| stored(prefix, values));
-    let entries = entries.filter_map(|(key, value)| {
-        let name = std::str::from_utf8(&key[1..]).ok()?;
-        Some((name.to_owned(), entry(value)))
-    });
-    let entries = entries.collect();
-    executed(&ListPipeStateOutput { entries }, Vec::new())
+pub(crate) fn list(body: &[u8], values: &Values) -> Executed {
+    executed(body, |input| listed(&input, values))
 }
 
-pub(crate) fn write(body: &[u8], values: &Values) -> Result<Executed, StateError> {
-    let input: WritePipeStateInput = match serde_json::from_slice(body) {
-        Ok(input) => input,
-        Err(error) => return Ok(refused(&error.to_string())),
+pub(crate) fn write(body: &[u8], values: &Values, sizes: &Sizes) -> Executed {
+    executed(body, |input| written(input, values, sizes))
+}
+
+/// Pauses, moves or unblocks a pipe. Its worker notices the new lease.
+pub(crate) fn update(body: &[u8], values: &Values) -> Executed {
+    executed(body, |input| updated(input, values))
+}
+
+/// Writes a `ListPipeStateOutput` without decoding the entries.
+fn listed(input: &ListPipeStateInput, values: &Values) -> Changed {
+    if input.prefixes.len() > PREFIXES_MAX {
+        return Err(format!("a request may have {PREFIXES_MAX} prefixes"));
+    }
+    let mut entries = BTreeMap::new();
+    let mut bytes = 0;
+    for (key, value) in input.prefixes.iter().flat_map(|it| stored(it, values)) {
+        if entries.insert(key, value).is_none() {
+            bytes += key.len() + value.len();
+        }
+        if bytes > LISTED_BYTES_MAX {
+            return Err(format!(
+                "the listed entries may have {LISTED_BYTES_MAX} bytes: use longer prefixes"
+            ));
+        }
+    }
+    let mut output = br#"{"Entries":{"#.to_vec();
+    for (position, (key, value)) in entries.into_iter().enumerate() {
+        let separator = if position == 0 { "" } else { "," };
+        let name = json!(String::from_utf8_lossy(&key[1..]));
+        output.extend_from_slice(format!("{separator}{name}:").as_bytes());
+        if serde_json::from_slice::<IgnoredAny>(value).is_ok() {
+            output.extend_from_slice(value);
+        } else {
+            output.extend_from_slice(entry(value).to_string().as_bytes());
+        }
+    }
+    output.extend_from_slice(b"}}");
+    Ok((output.into(), Vec::new()))
+}
+
+fn written(input: WritePipeStateInput, values: &Values, sizes: &Sizes) -> Changed {
+    let output = |is_written| {
+        json!(WritePipeStateOutput { is_written })
+            .to_string()
+            .into()
     };
     let stored = |name: &str| {
         let value = values.get(&stored_keys::pipe_entry(name));
@@ -43,35 +80,55 @@ pub(crate) fn write(body: &[u8], values: &Values) -> Result<Executed, StateError
     };
     let mut conditions = input.conditions.iter();
     if conditions.any(|(name, expected)| stored(name) != *expected) {
-        return executed(&WritePipeStateOutput { is_written: false }, Vec::new());
+        return Ok((output(false), Vec::new()));
     }
     let mut changes = Vec::new();
     for (name, value) in input.entries {
         let value = match value {
             Value::Null => None,
-            value => Some(Bytes::from(value.to_string())),
+            value => {
+                check_length("the name of an entry", &name)?;
+                Some(Bytes::from(value.to_string()))
+            }
         };
         let bytes = value.as_ref().map_or(0, Bytes::len);
         if bytes > ENTRY_BYTES_MAX {
-            return Ok(refused(&format!(
+            return Err(format!(
                 "the entry {name} has {bytes} bytes: the maximum is {ENTRY_BYTES_MAX}"
-            )));
+            ));
         }
         changes.push(Change {
             key: stored_keys::pipe_entry(&name),
             value,
         });
     }
-    executed(&WritePipeStateOutput { is_written: true }, changes)
+    if changes.iter().map(Change::stored_len).sum::<u64>() > ATOMIC_BYTES_MAX {
+        return Err(format!(
+            "the entries of a request may have {ATOMIC_BYTES_MAX} bytes"
+        ));
+    }
+    if sizes.overfull(&changes, values, STATE_BYTES_MAX).is_some() {
+        return Err(format!(
+            "the entries of all pipes may have {STATE_BYTES_MAX} bytes"
+        ));
+    }
+    Ok((output(true), changes))
 }
 
-/// Pauses, moves or unblocks a pipe. Its worker notices the new lease.
-pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateError> {
-    let input: UpdatePipeInput = match serde_json::from_slice(body) {
-        Ok(input) => input,
-        Err(error) => return Ok(refused(&error.to_string())),
-    };
+fn check_length(what: &str, text: &str) -> Result<(), String> {
+    if text.len() > NAME_BYTES_MAX {
+        return Err(format!("{what} may have {NAME_BYTES_MAX} bytes"));
+    }
+    Ok(())
+}
+
+fn updated(input: UpdatePipeInput, values: &Values) -> Changed {
     let pipe = &input.pipe_name;
+    check_length("PipeName", pipe)?;
+    check_length("Start", input.start.as_deref().unwrap_or_default())?;
+    if let Some(record) = &input.skip_record {
+        check_length("SequenceNumber", &record.sequence_number)?;
+    }
     let lease_name = format!("{LEASES}{pipe}");
     let Some(lease) = values.get(&stored_keys::pipe_entry(&lease_name)) else {
         let known = stored(LEASES, values);
@@ -82,12 +139,9 @@ pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateErro
         } else {
             format!("use one of {}", known.join(", "))
         };
-        return Ok(refused(&format!("no pipe {pipe}: {known}")));
+        return Err(format!("no pipe {pipe}: {known}"));
     };
-    let lease: PipeLease = match decode(&lease_name, &entry(lease)) {
-        Ok(lease) => lease,
-        Err(error) => return Ok(refused(&error.to_string())),
-    };
+    let lease: PipeLease = decode(&lease_name, &entry(lease)).map_err(|error| error.to_string())?;
     let mut changes = Vec::new();
     let mut set = |prefix: &str, value: Value| {
         changes.push(Change {
@@ -103,12 +157,12 @@ pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateErro
     }
     if let Some(start) = input.start {
         let moved = PipeLease {
-            epoch: lease.epoch + 1,
-            generation: lease.generation + 1,
+            epoch: lease.epoch.wrapping_add(1),
+            generation: lease.generation.wrapping_add(1),
             start,
             ..lease
         };
-        set(LEASES, serde_json::json!(moved));
+        set(LEASES, json!(moved));
         set(FILES, Value::Null);
         let progress = [PIPE_POSITIONS, WINDOWS];
         let progress = progress.map(|prefix| format!("{prefix}{pipe}/"));
@@ -118,7 +172,7 @@ pub(crate) fn update(body: &[u8], values: &Values) -> Result<Executed, StateErro
             value: None,
         }));
     }
-    executed(&UpdatePipeOutput {}, changes)
+    Ok((json!(UpdatePipeOutput {}).to_string().into(), changes))
 }
 
 /// The value of an entry. Bytes that are not JSON become a string, so that no worker takes the entry for absent.
@@ -131,38 +185,29 @@ fn stored<'a>(
     prefix: &str,
     values: &'a Values,
 ) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> + use<'a> {
-    let prefix = stored_keys::pipe_entry(prefix);
-    let stored = values.range(prefix.clone()..);
-    stored.take_while(move |(key, _)| key.starts_with(&prefix))
+    stored_keys::with_prefix(values, stored_keys::pipe_entry(prefix))
 }
 
-fn executed<T: Serialize>(output: &T, changes: Vec<Change>) -> Result<Executed, StateError> {
-    let body = serde_json::to_vec(output).map_err(|error| StateError::Failed(error.to_string()))?;
-    Ok(Executed {
-        response: StateResponse {
-            is_ok: true,
-            body: body.into(),
-        },
-        changes,
-    })
-}
-
-fn refused(message: &str) -> Executed {
-    let body = serde_json::json!({ "__type": "ValidationException", "message": message });
-    Executed {
-        response: StateResponse {
-            is_ok: false,
-            body: body.to_string().into(),
-        },
-        changes: Vec::new(),
-    }
+fn executed<T: DeserializeOwned>(body: &[u8], execute: impl FnOnce(T) -> Changed) -> Executed {
+    let input = pipe_limits::check(body)
+        .and_then(|()| serde_json::from_slice(body).map_err(|error| error.to_string()));
+    let changed = input.and_then(execute);
+    let is_ok = changed.is_ok();
+    let (body, changes) = changed.unwrap_or_else(|message| {
+        let error = json!({ "__type": "ValidationException", "message": message });
+        (error.to_string().into(), Vec::new())
+    });
+    let response = StateResponse { is_ok, body };
+    Executed { response, changes }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+
+    fn write(body: &[u8], values: &Values) -> Executed {
+        super::write(body, values, &Sizes::of(values))
+    }
 
     fn write_to(values: &mut Values, body: &Value) -> Value {
         change(values, write, body)
@@ -170,10 +215,10 @@ mod tests {
 
     fn change(
         values: &mut Values,
-        operation: fn(&[u8], &Values) -> Result<Executed, StateError>,
+        operation: fn(&[u8], &Values) -> Executed,
         body: &Value,
     ) -> Value {
-        let executed = operation(body.to_string().as_bytes(), values).expect("executed");
+        let executed = operation(body.to_string().as_bytes(), values);
         for Change { key, value } in executed.changes {
             match value {
                 Some(value) => values.insert(key, value),
@@ -196,7 +241,7 @@ mod tests {
             "Entries": { "lease/a": null, "position/a/1": { "at": "5" }, "position/b/1": { "at": "6" } },
         });
         assert_eq!(write_to(&mut values, &second), written);
-        let listed = list(br#"{"Prefixes":["position/a/","lease/"]}"#, &values).expect("listed");
+        let listed = list(br#"{"Prefixes":["position/a/","lease/"]}"#, &values);
         let listed: Value = serde_json::from_slice(&listed.response.body).expect("JSON");
         assert_eq!(
             listed,
@@ -215,7 +260,7 @@ mod tests {
         let moved = json!({ "PipeName": "a", "Start": "TrimHorizon", "IsPaused": true });
         assert_eq!(change(&mut values, update, &moved), json!({}));
         let listed = |values: &Values| {
-            let listed = list(br#"{"Prefixes":[""]}"#, values).expect("listed");
+            let listed = list(br#"{"Prefixes":[""]}"#, values);
             serde_json::from_slice::<Value>(&listed.response.body).expect("JSON")["Entries"].take()
         };
         let expected =
@@ -230,7 +275,7 @@ mod tests {
 
     #[test]
     fn an_invalid_request_is_refused() {
-        let refused = write(b"{}", &Values::new()).expect("executed");
+        let refused = write(b"{}", &Values::new());
         assert!(!refused.response.is_ok);
     }
 
@@ -279,5 +324,61 @@ mod tests {
             message.contains("IfRevision") && values.is_empty(),
             "{message}"
         );
+    }
+
+    #[test]
+    fn each_limit_is_exact() {
+        fn entry(value: Value) -> Value {
+            json!({ "Entries": Value::from_iter([("a", value)]) })
+        }
+        let cases: [(fn(usize) -> Value, usize, &str); 5] = [
+            (
+                |n| entry("x".repeat(n).into()),
+                ENTRY_BYTES_MAX - 2,
+                "2097152",
+            ),
+            (|n| entry(vec![0; n].into()), 599_998, "600000 JSON values"),
+            (
+                |n| entry(vec![json!({}); n].into()),
+                199_998,
+                "200000 may be objects",
+            ),
+            (
+                |n| entry((0..n).fold(json!(1), |it, _| json!([it]))),
+                125,
+                "recursion limit",
+            ),
+            (
+                |n| json!({ "Entries": { "x".repeat(n): 1 } }),
+                NAME_BYTES_MAX,
+                "name of an entry",
+            ),
+        ];
+        for (request, most, message) in cases {
+            let mut values = Values::new();
+            let refused = write_to(&mut values, &request(most + 1)).to_string();
+            assert!(refused.contains(message) && values.is_empty(), "{refused}");
+            let within = request(most);
+            assert_eq!(write_to(&mut values, &within), json!({ "IsWritten": true }));
+            let listed = change(
+                &mut values,
+                list,
+                &json!({ "Prefixes": vec![""; PREFIXES_MAX] }),
+            );
+            assert!(listed == within, "{message}");
+        }
+    }
+
+    #[test]
+    fn the_state_and_its_listing_are_bounded() {
+        let large = Bytes::from(vec![b'1'; ENTRY_BYTES_MAX]);
+        let names = (0..128).map(|number| stored_keys::pipe_entry(&number.to_string()));
+        let mut values = names.map(|key| (key, large.clone())).collect();
+        let refused = change(&mut values, list, &json!({ "Prefixes": [""] }));
+        assert!(refused.to_string().contains("use longer prefixes"));
+        let refused = write_to(&mut values, &json!({ "Entries": { "new": 1 } }));
+        assert!(refused.to_string().contains("entries of all pipes"));
+        let smaller = write_to(&mut values, &json!({ "Entries": { "new": 1, "0": null } }));
+        assert_eq!(smaller, json!({ "IsWritten": true }));
     }
 }

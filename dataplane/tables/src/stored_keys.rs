@@ -4,11 +4,15 @@
 //! t  table name                                                definition of a table
 //! i  table name  0  length of the partition key (u32, big-endian)  partition key  sort key    item
 //! f  consumer name  0  lease key                               position of an enhanced fan-out consumer
+//! f  0  token                                                  `ClientRequestToken` of a transaction
 //! p  name                                                      entry of the pipes' state
 //! ```
 //!
 //! [`crate::key_text`] gives the form of partition and sort keys. A key of another kind is kept, and has no effect.
+//! Release 743f1a3 rejects such keys, but keeps positions that it cannot read. So a token is the position of a consumer without a
+//! name.
 
+use anabranch_state::Values;
 use bytes::{BufMut, Bytes, BytesMut};
 
 const DEFINITION: u8 = b't';
@@ -31,6 +35,27 @@ pub(crate) fn item(table: &str, partition_key: &str, sort_key: &str) -> Bytes {
     key.put_slice(partition_key.as_bytes());
     key.put_slice(sort_key.as_bytes());
     key.freeze()
+}
+
+/// The partition key and the sort key in the key of an item.
+pub(crate) fn key_texts<'a>(table: &str, key: &'a [u8]) -> Option<[&'a str; 2]> {
+    let (length, keys) = key.strip_prefix(&*items(table))?.split_first_chunk()?;
+    let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
+    let keys = std::str::from_utf8(keys).ok()?;
+    keys.split_at_checked(length).map(Into::into)
+}
+
+/// The stored values whose keys begin with `prefix`.
+pub(crate) fn with_prefix(
+    values: &Values,
+    prefix: Bytes,
+) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    let stored = values.range(prefix.clone()..);
+    stored.take_while(move |(key, _)| key.starts_with(&prefix))
+}
+
+pub(crate) fn token(token: &str) -> Bytes {
+    position("", token)
 }
 
 /// What the keys of all positions begin with.
@@ -57,7 +82,7 @@ pub(crate) enum StoredKey<'a> {
     PipeEntry { name: &'a str },
 }
 
-/// `None` if the key is from a newer release.
+/// `None` if the key is that of a token, or from a newer release.
 pub(crate) fn parse(key: &[u8]) -> Option<StoredKey<'_>> {
     let (&kind, rest) = key.split_first()?;
     let table = rest.split(|&byte| byte == 0).next()?;
@@ -65,7 +90,7 @@ pub(crate) fn parse(key: &[u8]) -> Option<StoredKey<'_>> {
     match kind {
         DEFINITION => Some(StoredKey::Definition { table }),
         ITEM => Some(StoredKey::Item { table }),
-        POSITION => Some(StoredKey::Position),
+        POSITION if !table.is_empty() => Some(StoredKey::Position),
         PIPE_ENTRY => Some(StoredKey::PipeEntry { name: table }),
         _ => None,
     }
@@ -87,6 +112,8 @@ mod tests {
         assert_eq!(parse(b"fc\0k"), Some(StoredKey::Position));
         assert_eq!(&*pipe_entry("lease/a"), b"please/a");
         assert_eq!(parse(b"pa"), Some(StoredKey::PipeEntry { name: "a" }));
+        assert_eq!(&*token("k"), b"f\0k");
+        assert_eq!(parse(b"f\0k"), None);
         assert_eq!(parse(b"x"), None);
     }
 }

@@ -183,6 +183,32 @@ def test_tables_survive_a_killed_server_with_their_settings():
         assert tags == [{"Key": "team", "Value": "a"}]
 
 
+def test_a_restart_keeps_items_outside_an_index_and_tokens():
+    with Server() as server:
+        dynamodb = k.client(server, "dynamodb")
+        dynamodb.create_table(TableName="leases", **LEASE_TABLE)
+        dynamodb.put_item(TableName="leases", Item={**lease("free"), "leaseOwner": {"NULL": True}})
+        attributes = [{"AttributeName": name, "AttributeType": "S"} for name in ("leaseKey", "leaseOwner")]
+        dynamodb.update_table(
+            TableName="leases", AttributeDefinitions=attributes, GlobalSecondaryIndexUpdates=[{"Create": OWNER_INDEX}]
+        )
+        free = {"TableName": "leases", "Key": {"leaseKey": {"S": "free"}}}
+        add = {**free, "UpdateExpression": "ADD leaseCounter :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}
+        dynamodb.transact_write_items(ClientRequestToken="once", TransactItems=[{"Update": add}])
+        server.restart()
+        dynamodb.transact_write_items(ClientRequestToken="once", TransactItems=[{"Update": add}])
+        assert dynamodb.get_item(**free)["Item"]["leaseCounter"] == {"N": "2"}
+        assert dynamodb.scan(TableName="leases", IndexName=OWNER_INDEX["IndexName"])["Count"] == 0
+
+
+def test_requests_beyond_a_limit_are_rejected(dynamodb, table):
+    with k.refused("ValidationException", contains="Invalid ConditionExpression"):
+        dynamodb.put_item(TableName=table, Item=lease("s"), ConditionExpression="(" * 4000 + "a=b")
+    with k.refused("ValidationException", contains="Item size has exceeded"):
+        dynamodb.put_item(TableName=table, Item={**lease("s"), "data": {"S": "x" * 410_000}})
+    dynamodb.put_item(TableName=table, Item={**lease("s"), "data": {"S": "x" * 409_000}}, ConditionExpression="NOT " * 300 + "a<>b")
+
+
 def test_a_full_table_keeps_its_leases():
     with Server("--table-size-max", "100KiB") as server:
         dynamodb = k.client(server, "dynamodb")

@@ -1,5 +1,6 @@
 //! Sends DynamoDB requests to the tables, which an internal stream with one shard replicates.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anabranch_domain::access::{Caller, EVERY_RESOURCE};
@@ -8,12 +9,11 @@ use anabranch_domain::feature_level::{self, FeatureLevel};
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_domain::{ShardUid, StreamName, StreamUid};
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
-use anabranch_wire::dynamodb::TableOperation;
+use anabranch_wire::dynamodb::{TableOperation, limits};
 use anabranch_wire::protocol::Response;
 use anabranch_wire::service::ServiceCall;
 use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
-use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
@@ -37,7 +37,14 @@ pub(super) async fn execute(
     if !services.offers_tables {
         return Err(off());
     }
-    check_access(services, caller, operation, &body)?;
+    let refused = |body| Response {
+        status: 400,
+        ..call.success(body, "")
+    };
+    match limits::check(operation, &body) {
+        Ok(checked) => check_access(services, caller, operation, &checked.tables)?,
+        Err(invalid) => return Ok(refused(invalid.body())),
+    }
     let request = StateRequest {
         operation: operation.name().to_owned(),
         body,
@@ -50,11 +57,11 @@ pub(super) async fn execute(
         };
         ApiError::new(kind, format!("The tables are unavailable: {error}"))
     })?;
-    let mut success = call.success(response.body, "");
-    if !response.is_ok {
-        success.status = 400;
+    if response.is_ok {
+        Ok(call.success(response.body, ""))
+    } else {
+        Ok(refused(response.body))
     }
-    Ok(success)
 }
 
 fn off() -> ApiError {
@@ -69,16 +76,13 @@ fn check_access(
     services: &Services,
     caller: &Caller,
     operation: TableOperation,
-    body: &[u8],
+    tables: &BTreeSet<String>,
 ) -> Result<(), ApiError> {
     let snapshot = services.snapshot();
     let account = &snapshot.account;
     if caller.is_unlimited_in(account.id) {
         return Ok(());
     }
-    let request: Value = serde_json::from_slice(body)
-        .map_err(|_| ApiError::bare(ErrorKind::SerializationException))?;
-    let tables = operation.tables(&request);
     if tables.is_empty() {
         return check_permission(caller, operation.permission(), EVERY_RESOURCE);
     }
@@ -123,7 +127,7 @@ pub async fn send(services: &Services, request: StateRequest) -> Result<StateRes
     }
 }
 
-/// The stream that replicates the tables. Creates it if it does not exist, once all shard pods understand it.
+/// The stream that replicates the tables. Creates it if it does not exist, once the pods of its pool understand it.
 async fn stream(
     services: &Services,
     deadline: Instant,
@@ -140,8 +144,9 @@ async fn stream(
         }
         let mut level = Ok(());
         if !snapshot.streams.contains_key(TABLES_STREAM) && services.catalog.is_current() {
-            let pods = services.shards.feature_levels(&snapshot).await;
-            level = feature_level::require(FeatureLevel::REPLICATED_STATE, &pods);
+            let mut pods = services.shards.feature_levels(&snapshot).await;
+            pods.retain(|pod, _| services.catalog.may_place_new_stream_on(pod));
+            level = feature_level::require_of_pool(FeatureLevel::REPLICATED_STATE, &pods);
             if level.is_ok() {
                 create(services).await;
             }
@@ -169,7 +174,7 @@ async fn create(services: &Services) {
         uid: StreamUid::from_bits(services.entropy.random_u128()),
         mode: StreamMode::Provisioned,
         shard_uids: vec![ShardUid::from_bits(services.entropy.random_u128())],
-        tags: std::collections::BTreeMap::new(),
+        tags: BTreeMap::new(),
         max_record_size_kib: None,
         warm_throughput_mibps: None,
         record_distribution: None,

@@ -1,0 +1,69 @@
+//! The limits of the pipe state API. A decoded JSON object takes about 700 bytes, so a request is measured before it is decoded.
+
+/// The size of an entry, in bytes of JSON. A window of a function has up to 1 MB of state.
+pub(crate) const ENTRY_BYTES_MAX: usize = 2 << 20;
+/// The name of an entry, and each text of a command.
+pub(crate) const NAME_BYTES_MAX: usize = 2048;
+pub(crate) const PREFIXES_MAX: usize = 100;
+/// The largest response that a worker reads.
+pub(crate) const LISTED_BYTES_MAX: usize = 32 << 20;
+/// All entries of all pipes.
+pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;
+/// Enough for any state of 1 MB, and for the positions of 10,000 shards.
+const VALUES_MAX: usize = 600_000;
+const OBJECTS_MAX: usize = 200_000;
+
+/// Counts the parts of a request. What is not JSON passes: the decoder names the error, and limits the depth to 128.
+pub(crate) fn check(body: &[u8]) -> Result<(), String> {
+    let (mut values, mut objects, mut depth, mut entry_bytes) = (0, 0, 0, 0);
+    let mut rest = body;
+    while let Some(&byte) = rest.split_off_first() {
+        match byte {
+            b'"' => entry_bytes += skip_string(&mut rest),
+            b'{' | b'[' => {
+                depth += 1;
+                values += 1;
+                objects += usize::from(byte == b'{');
+            }
+            b'}' | b']' => depth -= 1,
+            b',' => values += 1,
+            _ => {}
+        }
+        entry_bytes += usize::from(!byte.is_ascii_whitespace());
+        // Entries are the members of a member of the request.
+        if depth <= 2 && matches!(byte, b',' | b':') {
+            entry_bytes = 0;
+        }
+        // The end of the request counts with the last entry.
+        if entry_bytes > ENTRY_BYTES_MAX + "}}".len() {
+            return Err(format!("an entry may have {ENTRY_BYTES_MAX} bytes"));
+        }
+        if values > VALUES_MAX || objects > OBJECTS_MAX {
+            return Err(format!(
+                "a request may have {VALUES_MAX} JSON values, of which {OBJECTS_MAX} may be objects"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Skips to the end of a string. Returns at most the bytes that it has when it is stored.
+fn skip_string(rest: &mut &[u8]) -> usize {
+    let mut bytes = 0;
+    while let Some(at) = memchr::memchr2(b'"', b'\\', rest) {
+        bytes += at + 1;
+        let skipped = match rest[at..] {
+            [b'"', ..] => {
+                *rest = &rest[at + 1..];
+                return bytes;
+            }
+            [_, b'u', ..] => 6,
+            _ => 2,
+        };
+        *rest = rest.get(at + skipped..).unwrap_or_default();
+        if bytes > ENTRY_BYTES_MAX {
+            break;
+        }
+    }
+    bytes + std::mem::take(rest).len()
+}

@@ -1,0 +1,159 @@
+//! Checks what an update would build before the library builds it: `list_append(a, list_append(a, …))` copies `a` 250 times.
+//!
+//! An expression that is wrong passes. The library names its error.
+
+use std::collections::HashMap;
+
+use anabranch_wire::dynamodb::expression::tokens;
+use anabranch_wire::dynamodb::limits::{ITEM_BYTES_MAX, ITEM_WEIGHT_MAX, InvalidRequest, Size};
+use dynoxide::{AttributeValue, Item};
+
+use crate::error::{Refusal, to_json};
+use crate::item::{self, Attribute, StoredItem};
+
+/// The library compares each member that an update adds to a set, or deletes, with each member of the set.
+const SET_COMPARISONS_MAX: usize = 100_000_000;
+
+/// An update expression, and the item that it changes.
+pub(crate) struct Update<'a> {
+    /// Each with its clause, such as `SET`.
+    actions: Vec<(&'a str, Vec<&'a str>)>,
+    names: Option<&'a HashMap<String, String>>,
+    values: StoredItem,
+    item: &'a StoredItem,
+}
+
+impl<'a> Update<'a> {
+    pub(crate) fn new(
+        expression: &'a str,
+        names: Option<&'a HashMap<String, String>>,
+        values: Option<&Item>,
+        item: &'a StoredItem,
+    ) -> Result<Self, Refusal> {
+        let mut actions: Vec<(&str, Vec<&str>)> = Vec::new();
+        let mut open = 0;
+        for token in tokens(expression) {
+            open += i32::from(token == "(") - i32::from(token == ")");
+            let mut clauses = ["SET", "REMOVE", "ADD", "DELETE"].into_iter();
+            let clause = clauses.find(|it| it.eq_ignore_ascii_case(token));
+            let next = actions.last().filter(|_| token == "," && open == 0);
+            if let Some(clause) = clause.or(next.map(|(clause, _)| *clause)) {
+                actions.push((clause, Vec::new()));
+            } else if let Some((_, action)) = actions.last_mut() {
+                action.push(token);
+            }
+        }
+        let values = values.map(|values| item::decode(&to_json(values)?));
+        Ok(Self {
+            actions,
+            names,
+            values: values.transpose()?.unwrap_or_default(),
+            item,
+        })
+    }
+
+    /// The attributes of the item that the update changes.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &str> {
+        let first = self.actions.iter().filter_map(|(_, action)| action.first());
+        first.map(|token| self.name(token))
+    }
+
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        let (mut written, mut comparisons) = (Size::default(), 0);
+        for (clause, action) in &self.actions {
+            let mut rest = action.as_slice();
+            let (target, level) = self.operand(&mut rest);
+            if *clause != "SET" {
+                let members = self.operand(&mut rest).0.map_or(0, Attribute::set_members);
+                comparisons += set_comparisons(target, members);
+                continue;
+            }
+            while let [token, after @ ..] = rest {
+                let is_default_function = token.eq_ignore_ascii_case("if_not_exists");
+                if is_default_function {
+                    rest = after.get(1..).unwrap_or_default();
+                }
+                let Some(operand) = self.operand(&mut rest).0 else {
+                    continue;
+                };
+                written += operand.size(level);
+                // Appended lists lose their three bytes, and a sum is shorter than its numbers. An expression has more.
+                if written.bytes > ITEM_BYTES_MAX + 4096 {
+                    return Err(Refusal::invalid(
+                        "Item size to update has exceeded the maximum allowed size",
+                    ));
+                }
+                if written.weight > ITEM_WEIGHT_MAX {
+                    return Err(InvalidRequest::item_weight().into());
+                }
+                if is_default_function {
+                    skip_arguments(&mut rest);
+                }
+            }
+        }
+        check_set_comparisons(comparisons)
+    }
+
+    fn name(&self, token: &'a str) -> &'a str {
+        let name = self.names.and_then(|names| names.get(token));
+        name.map_or(token, String::as_str)
+    }
+
+    /// Takes a path, a placeholder or one other token. Returns its value, and the levels of the path.
+    fn operand(&self, rest: &mut &[&'a str]) -> (Option<&Attribute>, usize) {
+        let Some(first) = rest.split_off_first() else {
+            return (None, 0);
+        };
+        let mut value = match first.as_bytes() {
+            _ if rest.first() == Some(&"(") => None,
+            [b':', ..] => self.values.get(*first),
+            [b'#' | b'_' | b'a'..=b'z' | b'A'..=b'Z', ..] => self.item.get(self.name(first)),
+            _ => return (None, 0),
+        };
+        let mut level = 1;
+        while let [".", step, after @ ..] | ["[", step, "]", after @ ..] = *rest {
+            value = value.and_then(|it| it.child(self.name(step)));
+            level += 1;
+            *rest = after;
+        }
+        (value, level)
+    }
+}
+
+/// Checks the older form of updates: the attributes to which `ADD` or `DELETE` applies, with their operands.
+pub(crate) fn check_attribute_updates<'a>(
+    updates: impl Iterator<Item = (&'a String, &'a AttributeValue)>,
+    item: &StoredItem,
+) -> Result<(), Refusal> {
+    let comparisons = updates.map(|(name, operand)| match operand {
+        AttributeValue::SS(set) | AttributeValue::NS(set) => {
+            set_comparisons(item.get(name), set.len())
+        }
+        AttributeValue::BS(set) => set_comparisons(item.get(name), set.len()),
+        _ => 0,
+    });
+    check_set_comparisons(comparisons.sum())
+}
+
+fn set_comparisons(set: Option<&Attribute>, members: usize) -> usize {
+    set.map_or(0, |set| members * (set.set_members() + members))
+}
+
+fn check_set_comparisons(comparisons: usize) -> Result<(), Refusal> {
+    if comparisons <= SET_COMPARISONS_MAX {
+        return Ok(());
+    }
+    Err(Refusal::invalid(
+        "ADD or DELETE has too many members for a set of this size: change at most 500 at a time, or use SET",
+    ))
+}
+
+/// Skips to the end of the function call.
+fn skip_arguments(rest: &mut &[&str]) {
+    let mut open = 1;
+    while open > 0
+        && let Some(&token) = rest.split_off_first()
+    {
+        open += i32::from(token == "(") - i32::from(token == ")");
+    }
+}

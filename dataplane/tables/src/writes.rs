@@ -1,0 +1,309 @@
+//! Operations that write items, and their time to live.
+
+use anabranch_domain::Timestamp;
+use anabranch_state::{ATOMIC_BYTES_MAX, Change, Values};
+use anabranch_wire::dynamodb::TableOperation;
+use anabranch_wire::dynamodb::limits::{ITEM_WEIGHT_MAX, InvalidRequest};
+use bytes::Bytes;
+use dynoxide::Item;
+use dynoxide::actions::transact_write_items::{TransactUpdate, TransactWriteItemsRequest};
+use dynoxide::actions::{
+    batch_write_item, delete_item, put_item, transact_write_items, update_item,
+};
+use serde::Serialize;
+
+use crate::database::run;
+use crate::error::{Refusal, parse, to_json};
+use crate::item::{self, Attribute, StoredItem};
+use crate::item_key::ItemKey;
+use crate::stored_keys;
+use crate::tables::{Changed, Tables};
+use crate::tokens::Attempt;
+use crate::update_size::{Update, check_attribute_updates};
+
+/// The size of an item as JSON. Only numbers with many zeros, such as `1e125`, make 400 KB so large.
+const ITEM_JSON_BYTES_MAX: usize = 4 << 20;
+/// An item whose expiration time is longer ago was never meant to expire
+/// (<https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/howitworks-ttl.html>: five years).
+const EXPIRED_SECS_MAX: u64 = 5 * 365 * 24 * 60 * 60;
+/// The items that expire in one round, in all tables. Requests wait meanwhile.
+const EXPIRED_ITEMS_MAX: usize = 20_000;
+
+impl Tables {
+    pub(crate) fn write_items(
+        &mut self,
+        operation: TableOperation,
+        body: &[u8],
+        values: &Values,
+        now: Timestamp,
+    ) -> Changed {
+        let storage = &self.database.storage;
+        match operation {
+            TableOperation::PutItem => {
+                let request: put_item::PutItemRequest = parse(body)?;
+                let key = self.key(&request.table_name, &request.item);
+                self.store(
+                    &run(put_item::execute(storage, request))?,
+                    vec![key],
+                    values,
+                )
+            }
+            TableOperation::UpdateItem => {
+                let request: update_item::UpdateItemRequest = parse(body)?;
+                let key = self.key(&request.table_name, &request.key);
+                check_update(&request, &stored_item(key.as_ref(), values)?)?;
+                self.store(
+                    &run(update_item::execute(storage, request))?,
+                    vec![key],
+                    values,
+                )
+            }
+            TableOperation::DeleteItem => {
+                let request: delete_item::DeleteItemRequest = parse(body)?;
+                let key = self.key(&request.table_name, &request.key);
+                self.store(
+                    &run(delete_item::execute(storage, request))?,
+                    vec![key],
+                    values,
+                )
+            }
+            TableOperation::BatchWriteItem => {
+                let request: batch_write_item::BatchWriteItemRequest = parse(body)?;
+                let mut keys = Vec::new();
+                for (table, writes) in &request.request_items {
+                    for write in writes {
+                        let item = write.put_request.as_ref().map(|it| &it.item);
+                        let item = item.or(write.delete_request.as_ref().map(|it| &it.key));
+                        keys.extend(item.map(|item| self.key(table, item)));
+                    }
+                }
+                self.store(
+                    &run(batch_write_item::execute(storage, request))?,
+                    keys,
+                    values,
+                )
+            }
+            _ => self.transact(parse(body)?, values, now),
+        }
+    }
+
+    /// `None` if the table or the key is invalid.
+    pub(crate) fn key(&self, table: &str, item: &Item) -> Option<ItemKey> {
+        ItemKey::of_item(table, self.definitions.get(table)?, item)
+    }
+
+    fn transact(
+        &mut self,
+        request: TransactWriteItemsRequest,
+        values: &Values,
+        now: Timestamp,
+    ) -> Changed {
+        let actions = &request.transact_items;
+        let token = request.client_request_token.as_deref();
+        let attempt = token.map(|token| Attempt::new(token, actions, now));
+        let attempt = attempt.transpose()?;
+        if let Some(attempt) = &attempt
+            && let Some(output) = self.tokens.earlier_output(attempt, values)?
+        {
+            return Ok((output, Vec::new()));
+        }
+        let (mut written, mut checked) = (Vec::new(), Vec::new());
+        for action in actions {
+            written.extend(
+                action
+                    .put
+                    .iter()
+                    .map(|it| self.key(&it.table_name, &it.item)),
+            );
+            written.extend(
+                action
+                    .update
+                    .iter()
+                    .map(|it| self.key(&it.table_name, &it.key)),
+            );
+            written.extend(
+                action
+                    .delete
+                    .iter()
+                    .map(|it| self.key(&it.table_name, &it.key)),
+            );
+            checked.extend(
+                action
+                    .condition_check
+                    .iter()
+                    .map(|it| self.key(&it.table_name, &it.key)),
+            );
+        }
+        crate::reads::check_transaction(written.iter().chain(&checked).flatten(), values)?;
+        let updates = actions.iter().filter_map(|action| action.update.as_ref());
+        self.check_transacted_updates(updates, values)?;
+        let output = run(transact_write_items::execute(
+            &self.database.storage,
+            request,
+        ))?;
+        let (output, mut changes) = self.store(&output, written, values)?;
+        if let Some(attempt) = attempt {
+            changes.push(self.tokens.add(attempt, &output, values)?);
+        }
+        Ok((output, changes))
+    }
+
+    fn check_transacted_updates<'a>(
+        &self,
+        updates: impl Iterator<Item = &'a TransactUpdate>,
+        values: &Values,
+    ) -> Result<(), Refusal> {
+        for request in updates {
+            let key = self.key(&request.table_name, &request.key);
+            let item = stored_item(key.as_ref(), values)?;
+            let update = Update::new(
+                &request.update_expression,
+                request.expression_attribute_names.as_ref(),
+                request.expression_attribute_values.as_ref(),
+                &item,
+            )?;
+            update.check()?;
+            // The library checks this only outside transactions.
+            if let Some(name) = update.targets().find(|it| request.key.contains_key(*it)) {
+                return Err(Refusal::invalid(&format!(
+                    "One or more parameter values were invalid: Cannot update attribute {name}. This attribute is part of the key"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Turns the items that the database has written into changes. Undoes the writes if they exceed a limit.
+    fn store(
+        &self,
+        output: &impl Serialize,
+        keys: Vec<Option<ItemKey>>,
+        values: &Values,
+    ) -> Changed {
+        let keys: Option<Vec<_>> = keys.into_iter().collect();
+        let keys = keys.ok_or_else(|| Refusal::Internal("a written item has no key".to_owned()))?;
+        match self.changes(&keys, values) {
+            Ok(changes) => Ok((to_json(output)?, changes)),
+            Err(refusal) => {
+                // An error here leaves the writes in place, so it must lead to a reload.
+                self.undo(&keys, values).map_err(Refusal::into_internal)?;
+                Err(refusal)
+            }
+        }
+    }
+
+    fn changes(&self, keys: &[ItemKey], values: &Values) -> Result<Vec<Change>, Refusal> {
+        // Leaves room for the token of a transaction.
+        let mut room = ATOMIC_BYTES_MAX - (1 << 20);
+        let mut changes = Vec::new();
+        for key in keys {
+            let change = Change {
+                key: key.stored.clone(),
+                value: self.written_item(key, values)?,
+            };
+            room = room.checked_sub(change.stored_len()).ok_or_else(|| {
+                Refusal::invalid("The items that a request writes may have 15 MiB as JSON")
+            })?;
+            changes.push(change);
+        }
+        let limit = usize::try_from(self.settings.table_bytes_max).unwrap_or(usize::MAX);
+        if let Some(table) = self.sizes.overfull(&changes, values, limit) {
+            let message = format!(
+                "Table {table} is limited to {} MiB. Anabranch keeps leases and other small state of stream applications. \
+                 Store application data in a DynamoDB table: set AWS_ENDPOINT_URL_DYNAMODB for that client.",
+                limit >> 20
+            );
+            return Err(Refusal::new("LimitExceededException", &message));
+        }
+        Ok(changes)
+    }
+
+    /// The stored form of an item as it is now in the database.
+    fn written_item(&self, key: &ItemKey, values: &Values) -> Result<Option<Bytes>, Refusal> {
+        let Some(json) = self.database.get(key)? else {
+            return Ok(None);
+        };
+        // An item that an earlier release has accepted may stay as large as it is.
+        let has_grown = json.len() > values.get(&key.stored).map_or(0, Bytes::len);
+        if has_grown && json.len() > ITEM_JSON_BYTES_MAX {
+            return Err(Refusal::invalid(
+                "An item may have 4 MiB as JSON, with all zeros of its numbers",
+            ));
+        }
+        let item = item::decode(json.as_bytes())?;
+        if has_grown && item::size(&item, 1).weight > ITEM_WEIGHT_MAX {
+            return Err(InvalidRequest::item_weight().into());
+        }
+        let violated = self.definitions[&key.table].violated_indexes(&item);
+        self.database.leave_out(key, &violated)?;
+        to_json(&item).map(Some)
+    }
+
+    fn undo(&self, keys: &[ItemKey], values: &Values) -> Result<(), Refusal> {
+        for key in keys {
+            self.database.delete(key)?;
+            let before = values.get_key_value(&key.stored);
+            let definition = &self.definitions[&key.table];
+            self.database.import(&key.table, definition, before)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes expired items of a table, and adds them to `changes`.
+    pub(crate) fn expire_items(
+        &self,
+        table: &str,
+        values: &Values,
+        now: Timestamp,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), Refusal> {
+        let definition = &self.definitions[table];
+        let Some(attribute) = &definition.time_to_live else {
+            return Ok(());
+        };
+        let expired = now.as_secs().saturating_sub(EXPIRED_SECS_MAX)..=now.as_secs();
+        for (stored, value) in stored_keys::with_prefix(values, stored_keys::items(table)) {
+            if changes.len() >= EXPIRED_ITEMS_MAX {
+                break;
+            }
+            // A stored number has no exponent.
+            let secs = match item::decode(value)?.get(attribute) {
+                Some(Attribute::Number(secs)) => {
+                    secs.split('.').next().and_then(|it| it.parse().ok())
+                }
+                _ => None,
+            };
+            if secs.is_some_and(|secs: u64| expired.contains(&secs))
+                && let Some(key) = ItemKey::of_stored(table, definition, stored)
+            {
+                self.database.delete(&key)?;
+                changes.push(Change {
+                    key: stored.clone(),
+                    value: None,
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Empty if there is none.
+fn stored_item(key: Option<&ItemKey>, values: &Values) -> Result<StoredItem, Refusal> {
+    let stored = key.and_then(|key| values.get(&key.stored));
+    stored.map_or_else(|| Ok(StoredItem::new()), |stored| item::decode(stored))
+}
+
+fn check_update(
+    request: &update_item::UpdateItemRequest,
+    item: &StoredItem,
+) -> Result<(), Refusal> {
+    if let Some(expression) = &request.update_expression {
+        let names = request.expression_attribute_names.as_ref();
+        let operands = request.expression_attribute_values.as_ref();
+        return Update::new(expression, names, operands, item)?.check();
+    }
+    let updates = request.attribute_updates.iter().flatten();
+    let updates = updates.filter(|(_, update)| update.action != "PUT");
+    let operands = updates.filter_map(|(name, update)| Some((name, update.value.as_ref()?)));
+    check_attribute_updates(operands, item)
+}

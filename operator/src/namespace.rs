@@ -14,7 +14,7 @@ use anabranch_consumers::{ConsumerLag, ConsumerMetrics, ConsumerMonitor};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::quota::Limits;
 use anabranch_net::{InternalTls, connector_for};
-use anabranch_process::{Clock, Entropy, SystemClock, SystemEntropy};
+use anabranch_process::{Clock, ClockRules, Entropy, GuardedClock, SystemClock, SystemEntropy};
 use anabranch_shard_api::{
     KeyFile, KnownAddresses, PodAddresses, RemoteShards, ShardClient, ShardLogs, StateClient,
 };
@@ -129,7 +129,8 @@ impl Namespace {
         let metrics = metrics.for_namespace(&self.name)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
-        let catalog = Arc::new(self.catalog(Arc::clone(&clock))?);
+        let guarded = guarded_clock();
+        let catalog = Arc::new(self.catalog(Arc::clone(&guarded))?);
         let watched_catalog = Arc::clone(&catalog);
         tasks.spawn(async move { watched_catalog.follow().await });
         while !catalog.wait_until_synced(Duration::from_secs(10)).await {
@@ -166,7 +167,7 @@ impl Namespace {
             settings.leadership_delay(),
         );
         tasks.spawn(replicas.run());
-        tasks.spawn(Reconciler::new(executor, Arc::clone(&clock)).run(tasks.shutdown.clone()));
+        tasks.spawn(Reconciler::new(executor, guarded).run(tasks.shutdown.clone()));
         let pools = PoolController::new(
             client.clone(),
             self.name.clone(),
@@ -245,6 +246,14 @@ impl Namespace {
             client, place, clock, account, limits,
         ))
     }
+}
+
+/// The clock for times in the catalog. The operator has no disk, so it trusts the time of its start. That deletes no
+/// record: a closed shard stays until the shard pods have trimmed it.
+fn guarded_clock() -> Arc<dyn Clock> {
+    let clock = GuardedClock::new(Arc::new(SystemClock), ClockRules::default());
+    clock.resume_after(&[]);
+    Arc::new(clock)
 }
 
 /// Recreates deleted `Shard` objects that their stream still needs, and reports them in an event on the `DataStream`.

@@ -210,6 +210,7 @@ def test_dying_while_a_closed_shard_expires(server, point):
     kinesis.split_shard(StreamName="old", ShardToSplit="shardId-000000000000", NewStartingHashKey="1000")
     k.wait_active(kinesis, "old")
     server.stop()
+    server.extra_args += ["--trust-clock"]
     tomorrow = Clock(server.scratch / "clock")
     tomorrow.set("+90000s")
     arm(server, f"{point}=return(abort)")

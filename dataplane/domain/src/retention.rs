@@ -5,6 +5,18 @@ use std::time::Duration;
 use crate::Timestamp;
 use crate::catalog::Shard;
 
+/// A time that is further ahead than this comes from a wrong clock.
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_mins(15);
+
+/// The arrival time after one of `last`, at `now`. It decreases only if `last` comes from a wrong clock.
+pub fn arrival_after(last: Timestamp, now: Timestamp) -> Timestamp {
+    if last > now.plus(CLOCK_SKEW_MAX) {
+        now
+    } else {
+        now.max(last)
+    }
+}
+
 /// Records that arrived before this time have expired.
 pub fn trim_horizon(now: Timestamp, retention_hours: u32) -> Timestamp {
     now.minus(Duration::from_hours(u64::from(retention_hours)))

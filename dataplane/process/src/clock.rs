@@ -1,15 +1,44 @@
 //! Reads the wall clock. All other code takes a [`Timestamp`] as an argument, so that tests and simulations control
 //! time.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+mod doubt;
+mod guard;
+mod guarded;
+mod history;
+mod vote;
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anabranch_domain::time::Timestamp;
+pub use doubt::ClockDoubt;
+pub use guard::ClockRules;
+pub use guarded::GuardedClock;
+pub use history::ClockHistory;
 
-/// A source of the current time, in milliseconds since the Unix epoch.
+/// A source of the current time, in milliseconds since the Unix epoch. Only [`GuardedClock`] doubts its own time.
 pub trait Clock: Send + Sync + 'static {
     /// The current time. It may jump in either direction. Callers that need monotonic time must clamp it.
     fn now(&self) -> Timestamp;
+
+    /// What has a time before this one is older than `age`, and may be deleted.
+    fn horizon(&self, age: Duration) -> Timestamp {
+        self.now().minus(age)
+    }
+
+    /// The time that has certainly come. What is due before it may be deleted.
+    fn earliest(&self) -> Timestamp {
+        self.now()
+    }
+
+    /// Whether a stored time that is far ahead of [`Self::now`] is known to be wrong.
+    fn is_confirmed(&self) -> bool {
+        false
+    }
+
+    /// Why this clock does not follow the system clock in everything.
+    fn doubt(&self) -> Option<ClockDoubt> {
+        None
+    }
 }
 
 /// The wall clock of the machine.
@@ -25,72 +54,13 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock for irreversible actions such as deleting expired records. It follows the wall clock, but after a jump ahead
-/// it advances at most twice as fast as real time.
-///
-/// If the clock is wrongly set a year ahead for one minute, only two minutes of records expire, not a year of them. A
-/// laptop that slept for a night catches up within a night. The clock follows a jump back at once, because that deletes
-/// nothing.
-pub struct BoundedClock {
-    wall: Arc<dyn Clock>,
-    last: Mutex<Reading>,
+/// Two times that differ by no more than this agree.
+const TOLERANCE: Duration = Duration::from_secs(10);
+
+fn distance(one: Timestamp, other: Timestamp) -> Duration {
+    Duration::from_millis(one.as_millis().abs_diff(other.as_millis()))
 }
 
-/// A time that the clock returned, and the monotonic time of that call.
-#[derive(Debug, Clone, Copy)]
-struct Reading {
-    time: Timestamp,
-    at: Instant,
-}
-
-impl BoundedClock {
-    /// Trusts the current time of `wall`.
-    pub fn new(wall: Arc<dyn Clock>) -> Self {
-        let time = wall.now();
-        let at = Instant::now();
-        Self {
-            wall,
-            last: Mutex::new(Reading { time, at }),
-        }
-    }
-
-    fn after(last: Reading, wall: Timestamp, at: Instant) -> Timestamp {
-        let elapsed = at.saturating_duration_since(last.at);
-        wall.min(last.time.plus(elapsed * 2))
-    }
-}
-
-impl Clock for BoundedClock {
-    fn now(&self) -> Timestamp {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let at = Instant::now();
-        let time = Self::after(*last, self.wall.now(), at);
-        *last = Reading { time, at };
-        time
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn after_a_jump_ahead_the_clock_runs_at_most_twice_as_fast() {
-        let start = Instant::now();
-        let last = Reading {
-            time: Timestamp::from_secs(1_000),
-            at: start,
-        };
-        let minute = start + Duration::from_mins(1);
-        let after = |wall_secs| BoundedClock::after(last, Timestamp::from_secs(wall_secs), minute);
-        assert_eq!(after(1_060), Timestamp::from_secs(1_060), "no jump");
-        assert_eq!(
-            after(9_999_999),
-            Timestamp::from_secs(1_120),
-            "a jump ahead"
-        );
-        assert_eq!(after(10), Timestamp::from_secs(10), "a jump back");
-    }
+fn agree(one: Timestamp, other: Timestamp) -> bool {
+    distance(one, other) <= TOLERANCE
 }

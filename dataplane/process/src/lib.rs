@@ -13,7 +13,7 @@ mod state_cache;
 mod stop_signal;
 
 pub use admin::{Admin, AdminPages};
-pub use clock::{BoundedClock, Clock, SystemClock};
+pub use clock::{Clock, ClockDoubt, ClockHistory, ClockRules, GuardedClock, SystemClock};
 pub use entropy::{Entropy, SystemEntropy};
 pub use latency_buckets::LATENCY_BUCKETS_SECONDS;
 pub use logging::{LogFormat, LogOptions};

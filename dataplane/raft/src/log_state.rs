@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use anabranch_domain::retention::arrival_after;
 use anabranch_domain::shard_state::{Applied, RecentAppends};
 use anabranch_domain::{InitialState, ShardCommand, ShardPhase, ShardState};
 use anabranch_store::entry::{Entry, EntryKind, EntryPosition, Envelope, Position};
@@ -241,7 +242,7 @@ impl LogState {
         let applied = self.shard.apply(command);
         // Entries without records advance the time too: after a restart, it is read from the header of the last entry.
         if let Some(envelope) = envelope {
-            self.shard.last_arrival = self.shard.last_arrival.max(envelope.time);
+            self.shard.last_arrival = arrival_after(self.shard.last_arrival, envelope.time);
         }
         self.applied = Some(position);
         applied

@@ -156,9 +156,8 @@ impl ReadBatch {
             log_index: envelope.position.index + 1,
             ordinal: self.next.ordinal.max(envelope.next_ordinal()),
         };
-        let has_records = envelope.kind == EntryKind::Append
-            && envelope.next_ordinal() > self.next.ordinal
-            && envelope.time >= limits.horizon;
+        let has_records =
+            envelope.kind == EntryKind::Append && envelope.next_ordinal() > self.next.ordinal;
         if !has_records {
             self.next = after;
             return Ok(true);

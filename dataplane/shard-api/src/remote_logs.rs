@@ -64,6 +64,27 @@ impl ShardLogs for RemoteShards {
         })
     }
 
+    fn has_records<'a>(
+        &'a self,
+        target: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<bool, LogsError>> {
+        Box::pin(async move {
+            use pb::facts_response::Outcome;
+            let request = pb::FactsRequest {
+                shard: Some(messages::shard_to(target.stream, target.shard)),
+            };
+            // Any replica may lag or have lost its disk, so one with records decides.
+            for pod in &target.shard.replicas {
+                let mut client = self.client(pod).map_err(status_error(target))?;
+                let response = call_pod(target, client.facts(request.clone())).await?;
+                if matches!(response.outcome, Some(Outcome::Facts(facts)) if facts.has_records) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+    }
+
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(async move {
             let mut shard = messages::shard_to(target.stream, target.shard);

@@ -49,6 +49,10 @@ pub trait ShardLogs: Send + Sync + 'static {
         floor: Timestamp,
     ) -> BoxFuture<'a, Result<(), LogsError>>;
 
+    /// Whether the log has a record that is not trimmed. `false` if the log does not exist.
+    fn has_records<'a>(&'a self, target: ShardTarget<'a>)
+    -> BoxFuture<'a, Result<bool, LogsError>>;
+
     /// Deletes a log and frees its disk space. Succeeds if the log does not exist.
     fn destroy<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>>;
 }

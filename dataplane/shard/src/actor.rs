@@ -14,6 +14,7 @@
 
 use std::collections::VecDeque;
 
+use anabranch_domain::retention::arrival_after;
 use anabranch_domain::shard_state::{AppendNumbers, AppendToken, Applied, RecentAppends};
 use anabranch_domain::{ShardCommand, ShardPhase, ShardState, ShardUid, Timestamp};
 use anabranch_raft::{LeaderState, Outcome};
@@ -74,6 +75,20 @@ pub(crate) struct Context<'a> {
     pub now: Timestamp,
     /// Finds the result of a recently applied append by its token.
     pub recent: &'a dyn Fn(AppendToken) -> Option<AppendNumbers>,
+    /// Whether a time far ahead of `now` is known to be wrong.
+    pub is_now_confirmed: &'a dyn Fn() -> bool,
+}
+
+impl Context<'_> {
+    /// The time of the entry after one with the time `last`.
+    fn time_after(&self, last: Timestamp) -> Timestamp {
+        let time = arrival_after(last, self.now);
+        if time < last && !(self.is_now_confirmed)() {
+            last
+        } else {
+            time
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -341,7 +356,7 @@ impl Actor {
                 return None;
             }
             let proposed = if is_control {
-                self.propose_control(context.now)
+                self.propose_control(context)
             } else if self.leader_state().entry_position.phase == ShardPhase::Open {
                 self.propose_appends(context)
             } else {
@@ -428,7 +443,7 @@ impl Actor {
             self.dedup.end(queued.append.token, queued.reply, &result);
         }
         let entry_position = self.leader_state().entry_position;
-        let time = context.now.max(entry_position.time);
+        let time = context.time_after(entry_position.time);
         let (builder, appends) = batcher.finish(
             self.shard,
             EntryPosition {
@@ -468,7 +483,7 @@ impl Actor {
     }
 
     /// Proposes the command at the front of the queue. If it changes nothing, only replies.
-    fn propose_control(&mut self, now: Timestamp) -> Option<(Waiting, EntryBuilder)> {
+    fn propose_control(&mut self, context: &Context<'_>) -> Option<(Waiting, EntryBuilder)> {
         let Some(Queued::Control { command, reply }) = self.queue.pop_front() else {
             return None;
         };
@@ -490,7 +505,7 @@ impl Actor {
             Control::Close { .. } => Timestamp::EPOCH,
             Control::Activate { floor, .. } => floor,
         };
-        after.last_arrival = now.max(floor).max(before.last_arrival);
+        after.last_arrival = context.time_after(floor.max(before.last_arrival));
         let entry_position = EntryPosition {
             first_ordinal: after.next_ordinal,
             time: after.last_arrival,

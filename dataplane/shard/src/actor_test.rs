@@ -66,6 +66,7 @@ impl Bench {
         let context = Context {
             now: self.now,
             recent: &|token| self.recent.get(&token).copied(),
+            is_now_confirmed: &|| false,
         };
         self.actor.next_action(&context)
     }

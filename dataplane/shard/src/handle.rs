@@ -168,11 +168,11 @@ impl ShardHandle {
     }
 
     /// Resolves a starting point to a log position.
-    pub async fn locate(&self, from: ReadFrom, horizon: Timestamp) -> Result<Resume, ReadError> {
+    pub async fn locate(&self, from: ReadFrom, _horizon: Timestamp) -> Result<Resume, ReadError> {
         self.load().await?;
         let mut attempts = RepairAttempts::default();
         loop {
-            match locate::locate(self.group.journal(), from, horizon).await {
+            match locate::locate(self.group.journal(), from).await {
                 Err(ReadError::Log(error))
                     if self
                         .group
@@ -184,10 +184,14 @@ impl ShardHandle {
         }
     }
 
-    /// Counts the records from `next_ordinal` on that arrived at `horizon` or later.
-    pub async fn unread(&self, next_ordinal: u64, horizon: Timestamp) -> Result<Unread, ReadError> {
+    /// Counts the records from `next_ordinal` on that are not trimmed.
+    pub async fn unread(
+        &self,
+        next_ordinal: u64,
+        _horizon: Timestamp,
+    ) -> Result<Unread, ReadError> {
         self.load().await?;
-        locate::unread(self.group.journal(), next_ordinal, horizon).await
+        locate::unread(self.group.journal(), next_ordinal).await
     }
 
     /// The first use of a shard loads its state from disk.
@@ -234,7 +238,13 @@ impl ShardHandle {
         Ok(Tail::new(self.clone()))
     }
 
-    /// Trims at most `entries_max` log entries whose records arrived before `before`.
+    /// Whether a record is left that is not trimmed.
+    pub async fn has_records(&self) -> Result<bool, ReadError> {
+        self.load().await?;
+        locate::has_records(self.group.journal()).await
+    }
+
+    /// Trims about `entries_max` log entries whose records arrived before `before`.
     pub async fn trim(&self, before: Timestamp, entries_max: u64) -> Result<Trimmed, ReadError> {
         self.load().await?;
         trim::trim(&self.group, before, entries_max).await
@@ -390,6 +400,7 @@ impl ShardHandle {
             let context = Context {
                 now,
                 recent: &recent,
+                is_now_confirmed: &|| self.shared.clock.is_confirmed(),
             };
             while let Some(action) = actor.next_action(&context) {
                 self.perform(action);

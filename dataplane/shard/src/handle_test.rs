@@ -373,7 +373,7 @@ async fn consecutive_reads_return_every_record_once() {
 }
 
 #[tokio::test]
-async fn expired_records_are_hidden_until_they_are_trimmed() {
+async fn records_are_readable_until_they_are_trimmed() {
     for tail_cache_bytes_max in [0, 32 << 20] {
         let mut world = World::new();
         world.limits.tail_cache_bytes_max = tail_cache_bytes_max;
@@ -402,6 +402,11 @@ async fn expired_records_are_hidden_until_they_are_trimmed() {
             log_index: 0,
             ordinal: 0,
         };
+        assert_eq!(read_texts(ReadFrom::TrimHorizon).await.len(), 10);
+        let trimmed = shard.trim(horizon, 4).await.expect("it trims");
+        assert!(trimmed.entries == 4 && trimmed.has_more && trimmed.bytes > 0);
+        let trimmed = shard.trim(horizon, 100).await.expect("it trims");
+        assert!(trimmed.entries == 2 && !trimmed.has_more);
         for from in [
             ReadFrom::TrimHorizon,
             ReadFrom::Ordinal(1),
@@ -409,10 +414,6 @@ async fn expired_records_are_hidden_until_they_are_trimmed() {
         ] {
             assert_eq!(read_texts(from).await, young);
         }
-        let trimmed = shard.trim(horizon, 4).await.expect("it trims");
-        assert!(trimmed.entries == 4 && trimmed.has_more && trimmed.bytes > 0);
-        let trimmed = shard.trim(horizon, 100).await.expect("it trims");
-        assert!(trimmed.entries == 2 && !trimmed.has_more);
         assert_eq!(all_texts(&shard).await, young);
         assert_eq!(all_texts(&open(&world.registry())).await, young);
         // Trim everything. The shard keeps its ordinals.

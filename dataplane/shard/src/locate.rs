@@ -1,7 +1,7 @@
 //! Resolves a starting point to a log position, with binary searches over the headers of log entries.
 //!
-//! This works because ordinals and arrival times never decrease from one entry to the next, whatever the entries
-//! contain.
+//! This works because ordinals never decrease from one entry to the next, whatever the entries contain. Arrival times
+//! decrease only after entries from a clock that was ahead. Those arrived no later than the entry that follows them.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,11 +13,7 @@ use anabranch_store::LogError;
 use anabranch_store::entry::Envelope;
 
 /// `journal` must be loaded.
-pub(crate) async fn locate(
-    journal: &Arc<Journal>,
-    from: ReadFrom,
-    horizon: Timestamp,
-) -> Result<Resume, ReadError> {
+pub(crate) async fn locate(journal: &Arc<Journal>, from: ReadFrom) -> Result<Resume, ReadError> {
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
     match from {
         ReadFrom::Latest => Ok(end_of(high_watermark)),
@@ -34,18 +30,76 @@ pub(crate) async fn locate(
                 ordinal,
             })
         }
-        ReadFrom::TrimHorizon => at_time(journal, high_watermark, horizon).await,
-        ReadFrom::Timestamp(time) => at_time(journal, high_watermark, time.max(horizon)).await,
+        ReadFrom::TrimHorizon => {
+            let first = journal.visible().ok_or(LogError::Reloading)?.start;
+            at_index(journal, high_watermark, first).await
+        }
+        ReadFrom::Timestamp(time) => at_time(journal, high_watermark, time).await,
     }
 }
 
 /// Position of the first record that arrived at `time` or later.
-pub(crate) async fn at_time(
+async fn at_time(
     journal: &Arc<Journal>,
     high_watermark: HighWatermark,
     time: Timestamp,
 ) -> Result<Resume, ReadError> {
-    let log_index = search(journal, move |envelope| envelope.time < time).await?;
+    let visible = journal.visible().ok_or(LogError::Reloading)?;
+    let latest = high_watermark.last_arrival;
+    let found = read_log(journal, visible.start, move |journal| {
+        let time_of = |index| {
+            let envelope = journal.envelope(index)?;
+            Ok(envelope.map(|it| it.time).filter(|time| *time <= latest))
+        };
+        let mut start = visible.start;
+        loop {
+            let found = partition(journal, start..visible.end, |it| it.time < time)?;
+            if found >= visible.end || time_of(found)?.is_some() {
+                return Ok(found);
+            }
+            match first_after(found, visible.end, time_of)? {
+                Some((next, arrival)) if arrival < time => start = next,
+                _ => return Ok(found),
+            }
+        }
+    });
+    at_index(journal, high_watermark, found.await?).await
+}
+
+/// The entry that ends a run of entries without a known time, which includes `index`, and its time. If there are several
+/// such runs before `end`, it may be that of a later one.
+pub(crate) fn first_after(
+    index: u64,
+    end: u64,
+    time_of: impl Fn(u64) -> Result<Option<Timestamp>, LogError>,
+) -> Result<Option<(u64, Timestamp)>, LogError> {
+    let (mut unknown, mut step) = (index, 1_u64);
+    let mut known = loop {
+        if unknown + 1 >= end {
+            return Ok(None);
+        }
+        let probe = unknown.saturating_add(step).min(end - 1);
+        match time_of(probe)? {
+            Some(time) => break (probe, time),
+            None => (unknown, step) = (probe, step.saturating_mul(2)),
+        }
+    };
+    while unknown + 1 < known.0 {
+        let middle = unknown.midpoint(known.0);
+        match time_of(middle)? {
+            Some(time) => known = (middle, time),
+            None => unknown = middle,
+        }
+    }
+    Ok(Some(known))
+}
+
+/// Position of the first record in or after an entry.
+async fn at_index(
+    journal: &Arc<Journal>,
+    high_watermark: HighWatermark,
+    log_index: u64,
+) -> Result<Resume, ReadError> {
     if log_index >= high_watermark.end_index {
         return Ok(end_of(high_watermark));
     }
@@ -56,25 +110,29 @@ pub(crate) async fn at_time(
     Ok(Resume { log_index, ordinal })
 }
 
-/// Counts the records from `next_ordinal` on that arrived at `horizon` or later. `journal` must be loaded.
-pub(crate) async fn unread(
-    journal: &Arc<Journal>,
-    next_ordinal: u64,
-    horizon: Timestamp,
-) -> Result<Unread, ReadError> {
+/// Counts the records from `next_ordinal` on that are not trimmed. `journal` must be loaded.
+pub(crate) async fn unread(journal: &Arc<Journal>, next_ordinal: u64) -> Result<Unread, ReadError> {
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
-    let oldest = at_time(journal, high_watermark, horizon).await?;
+    let oldest = locate(journal, ReadFrom::TrimHorizon).await?;
     let first = next_ordinal.max(oldest.ordinal);
     if first >= high_watermark.next_ordinal {
         return Ok(Unread::default());
     }
-    let position = locate(journal, ReadFrom::Ordinal(first), horizon).await?;
-    // If the entry was trimmed in the meantime, it has just expired.
+    let position = locate(journal, ReadFrom::Ordinal(first)).await?;
     let envelope = envelope_of(journal, position.log_index).await?;
+    // A trim in the meantime has changed the answer.
+    let envelope = envelope.ok_or(LogError::Reloading)?;
     Ok(Unread {
         records: high_watermark.next_ordinal - first,
-        oldest_arrival: Some(envelope.map_or(horizon, |envelope| envelope.time)),
+        oldest_arrival: Some(envelope.time),
     })
+}
+
+/// Whether a record is left that is not trimmed. `journal` must be loaded.
+pub(crate) async fn has_records(journal: &Arc<Journal>) -> Result<bool, ReadError> {
+    let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
+    let oldest = locate(journal, ReadFrom::TrimHorizon).await?;
+    Ok(oldest.ordinal < high_watermark.next_ordinal)
 }
 
 fn end_of(high_watermark: HighWatermark) -> Resume {

@@ -4,9 +4,8 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use anabranch_domain::HighWatermark;
 use anabranch_raft::Journal;
-use anabranch_shard_api::{ReadBatch, ReadError, ReadLimits, Resume};
+use anabranch_shard_api::{ReadBatch, ReadError, ReadFrom, ReadLimits, Resume};
 use anabranch_store::entry::{Entry, KeyRing};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, LogError, Order};
@@ -21,7 +20,7 @@ pub(crate) async fn read(
     limits: ReadLimits,
 ) -> Result<ReadBatch, ReadError> {
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
-    let resume = past_horizon(journal, high_watermark, resume, &limits).await?;
+    let resume = past_trimmed(journal, resume).await?;
     let mut batch = ReadBatch::new(resume, high_watermark);
     let is_full = read_memory(journal, keys, &limits, &mut batch)?;
     if !is_full && batch.next.log_index < high_watermark.end_index {
@@ -38,33 +37,14 @@ pub(crate) async fn read(
     Ok(batch)
 }
 
-/// Moves `resume` forward past trimmed and expired entries.
-async fn past_horizon(
-    journal: &Arc<Journal>,
-    high_watermark: HighWatermark,
-    resume: Resume,
-    limits: &ReadLimits,
-) -> Result<Resume, ReadError> {
-    let first = journal.visible().ok_or(LogError::Reloading)?.start;
-    let resume = Resume {
-        log_index: resume.log_index.max(first),
-        ..resume
-    };
-    // Most reads are near the end of the log, where this check needs no disk access.
-    let is_in_memory = journal
-        .tail_start()
-        .is_some_and(|start| resume.log_index >= start);
-    let is_expired = is_in_memory
-        && journal
-            .envelope(resume.log_index)
-            .map_err(ReadError::Log)?
-            .is_some_and(|envelope| envelope.time < limits.horizon);
-    if resume.log_index >= high_watermark.end_index || (is_in_memory && !is_expired) {
+/// Moves `resume` forward past trimmed entries. A read skips nothing else, whatever any clock shows.
+async fn past_trimmed(journal: &Arc<Journal>, resume: Resume) -> Result<Resume, ReadError> {
+    if resume.log_index >= journal.visible().ok_or(LogError::Reloading)?.start {
         return Ok(resume);
     }
-    let oldest = locate::at_time(journal, high_watermark, limits.horizon).await?;
+    let oldest = locate::locate(journal, ReadFrom::TrimHorizon).await?;
     Ok(Resume {
-        log_index: resume.log_index.max(oldest.log_index),
+        log_index: oldest.log_index,
         ordinal: resume.ordinal.max(oldest.ordinal),
     })
 }

@@ -3,12 +3,14 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Weak};
 use std::time::Duration;
 
-use anabranch_domain::{Bootstrap, InitialState, ShardUid, Timestamp};
+use anabranch_domain::retention::CLOCK_SKEW_MAX;
+use anabranch_domain::{Bootstrap, HighWatermark, InitialState, ShardPhase, ShardUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_raft::{
     Damage, Directory, FollowerThrottle, Group, GroupSettings, Journal, Peers, RepairOutcome,
     TailCache,
 };
+use anabranch_shard_api::{ReadBatch, Resume};
 use anabranch_store::entry::KeyRing;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store};
@@ -127,6 +129,8 @@ pub struct ShardRegistry {
     /// may still use such a shard and must not create its log again. Shard UIDs are never reused, so only
     /// [`Self::register`] removes one.
     destroyed: RwLock<HashSet<ShardUid>>,
+    /// The horizons of [`Self::withhold`], and the time of that call.
+    withheld: RwLock<(HashMap<ShardUid, Timestamp>, Timestamp)>,
 }
 
 /// Interval between two checks for shards without a leader.
@@ -188,6 +192,7 @@ impl ShardRegistry {
             bootstraps: RwLock::default(),
             async_durability: RwLock::default(),
             destroyed: RwLock::default(),
+            withheld: RwLock::default(),
         }
     }
 
@@ -225,6 +230,45 @@ impl ShardRegistry {
             return deleted;
         }
         shards.entry(uid).or_insert_with(make).clone()
+    }
+
+    /// The clock of arrival times and retention.
+    pub fn clock(&self) -> &dyn Clock {
+        &*self.shared.clock
+    }
+
+    /// Sets the trim horizons that apply if the clock is right, while that is not known. A shard that has only older
+    /// records looks empty to `GetRecords`, which does not move on. Once a newer record follows, it gets them all.
+    pub fn withhold(&self, horizons: HashMap<ShardUid, Timestamp>) {
+        *self
+            .withheld
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = (horizons, self.clock().now());
+    }
+
+    /// Replaces `batch`, which was read from `start`, with an empty one if its shard is withheld.
+    pub(crate) fn unless_withheld(
+        &self,
+        shard: ShardUid,
+        start: Resume,
+        batch: ReadBatch,
+    ) -> ReadBatch {
+        let end = batch.high_watermark;
+        let withheld = self.withheld.read().unwrap_or_else(PoisonError::into_inner);
+        let (horizons, set_at) = &*withheld;
+        let is_withheld = horizons.get(&shard).is_some_and(|horizon| end.last_arrival < *horizon)
+            // The reader of a closed shard must reach its end, to go on with the children.
+            && end.phase != ShardPhase::Closed
+            // Otherwise the clock was wrong, and has been corrected.
+            && self.clock().now().plus(CLOCK_SKEW_MAX) >= *set_at;
+        if !is_withheld {
+            return batch;
+        }
+        let end = HighWatermark {
+            end_index: start.log_index,
+            ..end
+        };
+        ReadBatch::new(start, end)
     }
 
     fn destroyed(&self) -> RwLockReadGuard<'_, HashSet<ShardUid>> {
@@ -266,6 +310,17 @@ impl ShardRegistry {
             .write()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(&uid);
+    }
+
+    /// The shards in the disk's manifest.
+    pub fn registered(&self) -> Vec<(ShardUid, InitialState)> {
+        let bootstraps = self
+            .bootstraps
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        let all = bootstraps.iter();
+        all.map(|(uid, (initial_state, _))| (*uid, *initial_state))
+            .collect()
     }
 
     /// Returns the shard if it is in the disk's manifest or was used before.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{InitialState, ShardId, Timestamp};
-use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
+use anabranch_shard_api::{LogsError, ReadError, ShardLogs, ShardTarget};
 use futures_util::future::BoxFuture;
 
 use super::{ControlError, ShardHandle, ShardRegistry};
@@ -61,6 +61,20 @@ impl ShardLogs for ShardRegistry {
         Box::pin(async move {
             let activated = served(self, target.shard).activate(epoch, floor).await;
             activated.map(|_| ()).map_err(of_control)
+        })
+    }
+
+    fn has_records<'a>(
+        &'a self,
+        target: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<bool, LogsError>> {
+        Box::pin(async move {
+            match served(self, target.shard).has_records().await {
+                Err(ReadError::Gone) => Ok(false),
+                // A log that cannot be loaded is never trimmed. Only its deletion frees the disk.
+                Err(ReadError::Log(error)) if error.is_damage() => Ok(false),
+                answer => answer.map_err(failed),
+            }
         })
     }
 

@@ -1,7 +1,9 @@
 //! Trims expired log entries in bounded rounds, and frees their disk space.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::ReadError;
 use anabranch_store::{Reserve, run_blocking};
@@ -40,18 +42,64 @@ pub struct Swept {
 #[derive(Debug)]
 pub struct Sweeper {
     registry: Arc<ShardRegistry>,
+    /// Logs that ended with a time in the future: when that was seen, and their end index then.
+    future: Mutex<HashMap<ShardUid, (Timestamp, u64)>>,
 }
 
 impl Sweeper {
     pub fn new(registry: Arc<ShardRegistry>) -> Self {
-        Self { registry }
+        Self {
+            registry,
+            future: Mutex::default(),
+        }
+    }
+
+    /// Trims entries with a time in the future that no entry follows, so that [`Self::sweep`] cannot tell their age. They
+    /// arrived before they were first seen here. Not for replicated state, whose horizon says nothing about age.
+    pub async fn sweep_future(&self, targets: &[RetentionTarget]) -> Swept {
+        let future = || self.future.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = std::mem::take(&mut *future());
+        let mut swept = Swept::default();
+        for target in targets {
+            let shard = self.registry.shard(target.shard, target.initial_state);
+            // `sweep` reports a log that cannot be read.
+            let Ok(end) = shard.high_watermark().await else {
+                continue;
+            };
+            let now = self.registry.clock().now();
+            let is_future = end.last_arrival > now.plus(CLOCK_SKEW_MAX);
+            let seen = earlier.get(&target.shard).copied();
+            let Some((seen_at, end_index)) = seen.or(is_future.then_some((now, end.end_index)))
+            else {
+                continue;
+            };
+            let first = shard.journal().visible().map_or(end_index, |it| it.start);
+            if first >= end_index {
+                continue;
+            }
+            future().insert(target.shard, (seen_at, end_index));
+            if seen_at < target.horizon {
+                let entries = (end_index - first).min(SHARD_ENTRIES_MAX);
+                if let Ok(trimmed) = shard.trim(Timestamp::MAX, entries).await {
+                    let has_more = first + trimmed.entries < end_index;
+                    swept.count(Trimmed {
+                        has_more,
+                        ..trimmed
+                    });
+                }
+            }
+        }
+        if swept.entries > 0 {
+            self.release().await;
+        }
+        swept
     }
 
     /// Runs one round over `targets`.
     pub async fn sweep(&self, targets: &[RetentionTarget]) -> Swept {
         let mut swept = Swept::default();
         for target in targets {
-            let entries_left = ROUND_ENTRIES_MAX - swept.entries;
+            let entries_left = ROUND_ENTRIES_MAX.saturating_sub(swept.entries);
             if entries_left == 0 {
                 swept.has_more = true;
                 break;
@@ -76,17 +124,30 @@ impl Sweeper {
                 .is_ok_and(|usage| usage.reserve == Reserve::Low)
         };
         if swept.entries > 0 || is_space_low() {
-            let released = run_blocking(&**self.registry.store(), move || store.release()).await;
-            if let Err(error) = released.flatten() {
-                warn!(%error, "failed to free the disk space of expired records");
-            }
+            self.release().await;
         }
         debug!(?swept, "finished retention round");
         swept
     }
+
+    async fn release(&self) {
+        let store = Arc::clone(self.registry.store());
+        let released = run_blocking(&**self.registry.store(), move || store.release()).await;
+        if let Err(error) = released.flatten() {
+            warn!(%error, "failed to free the disk space of expired records");
+        }
+    }
 }
 
 impl Swept {
+    pub fn merge(&mut self, other: Self) {
+        self.shards += other.shards;
+        self.entries += other.entries;
+        self.bytes += other.bytes;
+        self.failed += other.failed;
+        self.has_more |= other.has_more;
+    }
+
     fn count(&mut self, trimmed: Trimmed) {
         self.shards += u64::from(trimmed.entries > 0);
         self.entries += trimmed.entries;

@@ -1,14 +1,17 @@
 //! Periodically deletes expired records.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
-use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{InitialState, ShardUid, Timestamp, retention};
-use anabranch_process::Clock;
+use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::retention::CLOCK_SKEW_MAX;
+use anabranch_domain::{InitialState, ShardUid, StreamUid, Timestamp};
+use anabranch_process::{Clock, ClockDoubt};
 use anabranch_shard::{RetentionTarget, ShardRegistry, StoreMetrics, Sweeper};
-use tokio::time::sleep;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -16,25 +19,38 @@ use tracing::{info, warn};
 /// disk in between.
 const BACKLOG_PAUSE: Duration = Duration::from_millis(100);
 
-/// Trims the local shards every `interval` until `stop` is cancelled. `is_local` selects the shards of this process.
+/// Trims the local shards at once, every `interval`, and when a retention period changes, until `stop` is cancelled.
+/// `is_local` selects the shards of this process.
 ///
-/// `clock` decides which records have expired. Pass a bounded clock, because a jump of the system clock must not delete
+/// `clock` decides which records have expired. Pass a guarded clock, because a jump of the system clock must not delete
 /// records too early.
 pub async fn trim_periodically(
     catalog: Arc<dyn Catalog>,
     shards: Arc<ShardRegistry>,
-    is_local: impl Fn(ShardUid) -> bool + Send,
+    is_local: impl Fn(ShardUid) -> bool + Send + Sync,
     clock: Arc<dyn Clock>,
     metrics: StoreMetrics,
     interval: Duration,
     stop: CancellationToken,
 ) {
     let sweeper = Sweeper::new(Arc::clone(&shards));
-    let mut pause = interval;
-    while stop.run_until_cancelled(sleep(pause)).await.is_some() {
-        let mut kept = kept(&catalog.snapshot(), &is_local, clock.now());
-        kept.extend(internal(&catalog.snapshot(), &shards, &is_local).await);
-        let swept = sweeper.sweep(&kept).await;
+    let mut versions = catalog.subscribe();
+    let mut horizons = Horizons::default();
+    while !stop.is_cancelled() {
+        versions.mark_unchanged();
+        let snapshot = catalog.snapshot();
+        let (mut expired, withheld) = horizons.targets(&snapshot, &is_local, &*clock);
+        let is_waiting = !withheld.is_empty();
+        if is_waiting {
+            shards.withhold(withheld);
+        }
+        let mut swept = sweeper.sweep_future(&expired).await;
+        expired.extend(internal(&snapshot, &shards, &is_local).await);
+        swept.merge(sweeper.sweep(&expired).await);
+        // Only now, so that withheld records do not reappear before they are trimmed.
+        if !is_waiting && !swept.has_more {
+            shards.withhold(HashMap::new());
+        }
         if swept.entries > 0 {
             info!(
                 shards = swept.shards,
@@ -44,12 +60,35 @@ pub async fn trim_periodically(
             );
         }
         metrics.expired_bytes.inc_by(swept.bytes);
-        pause = if swept.has_more {
+        let pause = if swept.has_more {
             BACKLOG_PAUSE
         } else {
             interval
         };
+        let changed = retention_changed(&*catalog, &mut versions, &snapshot);
+        stop.run_until_cancelled(timeout(pause, changed)).await;
     }
+}
+
+/// Waits until a stream of `before` has another retention period.
+async fn retention_changed(
+    catalog: &dyn Catalog,
+    versions: &mut watch::Receiver<u64>,
+    before: &Snapshot,
+) {
+    while versions.changed().await.is_ok() {
+        let newest = catalog.snapshot();
+        let is_changed = |stream: &Arc<Stream>| {
+            let newer = newest.streams.get(&stream.name);
+            newer.is_some_and(|newer| newer.retention_hours != stream.retention_hours)
+        };
+        if before.streams.values().any(is_changed) {
+            return;
+        }
+        // Each comparison visits all streams.
+        sleep(BACKLOG_PAUSE).await;
+    }
+    std::future::pending::<()>().await;
 }
 
 /// The local shards that replicate internal state. Their records expire when the state no longer needs them.
@@ -79,25 +118,52 @@ async fn internal(
     kept
 }
 
-/// The local shards that may contain expired records. A shard younger than the retention period contains none.
-fn kept(
-    snapshot: &Snapshot,
-    is_local: impl Fn(ShardUid) -> bool,
-    now: Timestamp,
-) -> Vec<RetentionTarget> {
-    let mut kept = Vec::new();
-    let streams = snapshot.streams.values();
-    for stream in streams.filter(|stream| !stream.name.is_internal()) {
-        let horizon = retention::trim_horizon(now, stream.retention_hours);
-        let old_enough = stream
-            .shards
-            .values()
-            .filter(|shard| shard.created < horizon && is_local(shard.uid));
-        kept.extend(old_enough.map(|shard| RetentionTarget {
-            shard: shard.uid,
-            initial_state: InitialState::of(shard),
-            horizon,
-        }));
+/// Computes the trim horizon of each stream.
+#[derive(Default)]
+struct Horizons {
+    /// While a stop does not count yet: the latest horizon by the system clock, and the retention period that gave it. A
+    /// longer period does not bring back what readers have seen expire.
+    pending: HashMap<StreamUid, (Timestamp, Duration)>,
+}
+
+impl Horizons {
+    /// The local shards that may contain expired records, and the horizons that apply to them once a stop counts.
+    fn targets(
+        &mut self,
+        snapshot: &Snapshot,
+        is_local: impl Fn(ShardUid) -> bool,
+        clock: &dyn Clock,
+    ) -> (Vec<RetentionTarget>, HashMap<ShardUid, Timestamp>) {
+        let is_waiting = matches!(clock.doubt(), Some(ClockDoubt::Stopped(_)));
+        let now = clock.now();
+        let earlier = std::mem::take(&mut self.pending);
+        let (mut targets, mut withheld) = (Vec::new(), HashMap::new());
+        let streams = snapshot.streams.values();
+        for stream in streams.filter(|stream| !stream.name.is_internal()) {
+            let retention = Duration::from_hours(u64::from(stream.retention_hours));
+            let local = || stream.shards.values().filter(|shard| is_local(shard.uid));
+            let mut horizon = clock.horizon(retention);
+            let earlier = earlier.get(&stream.uid).copied();
+            if is_waiting {
+                let current = (now.minus(retention), retention);
+                let pending = earlier.map_or(current, |earlier| earlier.max(current));
+                self.pending.insert(stream.uid, pending);
+                withheld.extend(local().map(|shard| (shard.uid, pending.0)));
+            } else if let Some(pending) = earlier.filter(|it| it.0 <= clock.horizon(it.1))
+                && pending.0 > horizon
+            {
+                self.pending.insert(stream.uid, pending);
+                horizon = pending.0;
+            }
+            // A shard younger than the retention period contains nothing to trim, unless a wrong clock made it so young.
+            let young = horizon..=now.plus(CLOCK_SKEW_MAX);
+            let old_enough = local().filter(|shard| !young.contains(&shard.created));
+            targets.extend(old_enough.map(|shard| RetentionTarget {
+                shard: shard.uid,
+                initial_state: InitialState::of(shard),
+                horizon,
+            }));
+        }
+        (targets, withheld)
     }
-    kept
 }

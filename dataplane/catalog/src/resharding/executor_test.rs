@@ -224,6 +224,13 @@ impl ShardLogs for CrashingLogs {
         self.0.facts(target)
     }
 
+    fn has_records<'a>(
+        &'a self,
+        target: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<bool, LogsError>> {
+        self.0.has_records(target)
+    }
+
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(self.1.step(self.0.create(target), log_crashed))
     }
@@ -434,6 +441,13 @@ impl ShardLogs for ConcurrencyProbe {
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<Option<ShardFacts>, LogsError>> {
         self.logs.facts(target)
+    }
+
+    fn has_records<'a>(
+        &'a self,
+        target: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<bool, LogsError>> {
+        self.logs.has_records(target)
     }
 
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {

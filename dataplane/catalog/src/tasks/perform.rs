@@ -45,6 +45,9 @@ pub enum TaskError {
     Logs(#[from] LogsError),
     #[error(transparent)]
     Reshard(#[from] ReshardError),
+    /// Not a failure: the task waits for retention, or the clock of this process is ahead.
+    #[error("a closed shard still has records")]
+    HasRecords,
     /// A fail-point of a test.
     #[error(transparent)]
     Injected(StoreError),
@@ -138,6 +141,7 @@ async fn update_consumers(
     Ok(())
 }
 
+/// Never deletes a record: only the processes that store a log decide when its records expire. Parents come first.
 async fn expire(
     executor: &Executor,
     context: &TaskContext,
@@ -145,6 +149,9 @@ async fn expire(
 ) -> Result<(), TaskError> {
     for expired in shards {
         let shard = expired.id;
+        if executor.logs.has_records(context.target(expired)).await? {
+            return Err(TaskError::HasRecords);
+        }
         pass(failpoints::BEFORE_EXPIRE)?;
         executor.logs.destroy(context.target(expired)).await?;
         pass(failpoints::BEFORE_EXPIRED)?;

@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{StreamName, StreamUid, Timestamp};
+use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::retention::CLOCK_SKEW_MAX;
+use anabranch_domain::{ShardUid, StreamName, StreamUid, Timestamp};
 use anabranch_process::Clock;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -27,6 +28,8 @@ const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 const CREATION_RETRY_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The longest time between two checks of a stream with a future task. It bounds the delay after a clock jump.
 const RECHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
+/// The time between two checks of a closed shard that has expired by the wall clock, but may not be deleted yet.
+const EXPIRY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the tasks of all streams.
 pub struct Reconciler {
@@ -40,6 +43,8 @@ pub struct Reconciler {
     busy: HashSet<StreamUid>,
     /// Consecutive failures by stream.
     failures: HashMap<StreamUid, u32>,
+    /// Closed shards whose closing time is from a clock that was ahead, and when they were first seen.
+    closed_in_future: HashMap<StreamUid, HashMap<ShardUid, Timestamp>>,
     tasks: JoinSet<TaskResult>,
 }
 
@@ -73,6 +78,7 @@ impl Reconciler {
             queued_snapshot,
             busy: HashSet::new(),
             failures: HashMap::new(),
+            closed_in_future: HashMap::new(),
             tasks: JoinSet::new(),
         }
     }
@@ -154,15 +160,32 @@ impl Reconciler {
     /// Starts the stream's task, or queues the stream for the time of its next one.
     fn check(&mut self, context: TaskContext, now: Timestamp, instant: Instant) {
         self.work_queue.remove(&context.uid);
-        let found = self.queued_snapshot.streams.get(&context.name);
+        let seen = self
+            .closed_in_future
+            .remove(&context.uid)
+            .unwrap_or_default();
+        let found = self.queued_snapshot.streams.get(&context.name).cloned();
         let Some(stream) = found.filter(|stream| stream.uid == context.uid) else {
             self.failures.remove(&context.uid);
             return;
         };
-        if let Some(task) = Task::of(stream, now) {
+        let seen = closed_in_future(&stream, &seen, now);
+        let retention = Duration::from_hours(u64::from(stream.retention_hours));
+        let horizon = self.clock.horizon(retention);
+        let task = Task::of(&stream, horizon.plus(retention)).or_else(|| {
+            let shards = stream.shards.values();
+            let shards = shards.filter(|it| seen.get(&it.uid).is_some_and(|at| *at < horizon));
+            let shards: Vec<_> = shards.cloned().collect();
+            (!shards.is_empty()).then_some(Task::Expire { shards })
+        });
+        if !seen.is_empty() {
+            self.closed_in_future.insert(context.uid, seen);
+        }
+        if let Some(task) = task {
             self.start(context, task);
-        } else if let Some(time) = Task::due_at(stream) {
-            let at = instant + time.saturating_since(now).min(RECHECK_INTERVAL_MAX);
+        } else if let Some(time) = Task::due_at(&stream) {
+            let wait = time.saturating_since(now);
+            let at = instant + wait.clamp(EXPIRY_POLL_INTERVAL, RECHECK_INTERVAL_MAX);
             let name = context.name;
             self.work_queue.insert(context.uid, Scheduled { name, at });
         }
@@ -201,6 +224,14 @@ impl Reconciler {
             Ok(()) => {
                 self.failures.remove(&context.uid);
             }
+            Err(TaskError::HasRecords) => {
+                self.failures.remove(&context.uid);
+                // A change of the stream during the task must not wait.
+                if self.work_queue.contains_key(&context.uid) {
+                    return;
+                }
+                at += EXPIRY_POLL_INTERVAL;
+            }
             Err(failure) => at += self.backoff(&context, &failure).min(retry_wait_max),
         }
         let name = context.name;
@@ -219,4 +250,17 @@ impl Reconciler {
             .saturating_mul(1 << (*failures).min(16))
             .min(RETRY_WAIT_MAX)
     }
+}
+
+/// The shards of `stream` whose closing time is in the future, each with the time at which it was first seen so.
+fn closed_in_future(
+    stream: &Stream,
+    seen: &HashMap<ShardUid, Timestamp>,
+    now: Timestamp,
+) -> HashMap<ShardUid, Timestamp> {
+    let limit = now.plus(CLOCK_SKEW_MAX);
+    let shards = stream.shards.values();
+    let shards = shards.filter(|shard| shard.closed_at().is_some_and(|closed| closed > limit));
+    let first_seen = |uid: ShardUid| (uid, seen.get(&uid).copied().unwrap_or(now));
+    shards.map(|shard| first_seen(shard.uid)).collect()
 }

@@ -11,6 +11,7 @@ pub use command::{AppendToken, Applied, Refusal, ShardCommand, TokenOfAppend};
 pub use recent_appends::{AppendNumbers, RecentAppends};
 use serde::{Deserialize, Serialize};
 
+use crate::retention::arrival_after;
 use crate::{ShardId, Timestamp};
 
 /// Whether a shard accepts records.
@@ -45,7 +46,7 @@ impl ShardPhase {
 pub struct ShardState {
     /// The ordinal of the next record, which equals the number of records ever appended.
     pub next_ordinal: u64,
-    /// The arrival time of the last record. Arrival times never decrease.
+    /// The arrival time of the last record. Arrival times decrease only after a wrong clock: see [`arrival_after`].
     pub last_arrival: Timestamp,
     pub phase: ShardPhase,
     /// The epoch of the last applied close or activation. Commands with an older epoch are refused.
@@ -118,7 +119,7 @@ impl ShardState {
             });
         }
         self.next_ordinal += u64::from(record_count);
-        self.last_arrival = self.last_arrival.max(arrival);
+        self.last_arrival = arrival_after(self.last_arrival, arrival);
         for append in tokens {
             self.recent.insert(
                 self.last_arrival,

@@ -1,6 +1,6 @@
 //! Tracks whether one pod is alive. Pure: the time is an argument.
 
-use anabranch_domain::ShardUid;
+use anabranch_domain::{ShardUid, Timestamp};
 use tokio::time::Instant;
 
 use super::SILENCE_MAX;
@@ -11,6 +11,8 @@ pub(super) struct Health {
     watched_since: Instant,
     last_message_at: Option<Instant>,
     status: Option<pb::PodStatus>,
+    /// When the status came, or when the watch began.
+    status_at: Instant,
 }
 
 impl Health {
@@ -20,6 +22,7 @@ impl Health {
             watched_since: now,
             last_message_at: None,
             status: None,
+            status_at: now,
         }
     }
 
@@ -28,6 +31,7 @@ impl Health {
         self.last_message_at = Some(now);
         if status.is_some() {
             self.status = status;
+            self.status_at = now;
         }
     }
 
@@ -42,6 +46,17 @@ impl Health {
         let is_silent = now.saturating_duration_since(last) > SILENCE_MAX;
         let serves_node = |status: &pb::PodStatus| status.node == node && !status.is_leaving;
         !is_silent && self.status.as_ref().is_none_or(serves_node)
+    }
+
+    /// Whether the pod's status is recent, or may still come in time.
+    pub(super) fn is_reporting(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.status_at) <= SILENCE_MAX
+    }
+
+    /// What the pod's system clock shows now, if it has told.
+    pub(super) fn system_time(&self, now: Instant) -> Option<Timestamp> {
+        let told = Timestamp::from_millis(self.status.as_ref()?.system_time_ms?);
+        Some(told.plus(now.saturating_duration_since(self.status_at)))
     }
 
     /// Whether the pod has reported that it cannot read its log of `shard`.
@@ -65,6 +80,7 @@ mod tests {
             incarnation: 1,
             is_leaving,
             unreadable: Vec::new(),
+            system_time_ms: None,
         }
     }
 

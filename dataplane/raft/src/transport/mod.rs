@@ -17,10 +17,10 @@ mod service;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use anabranch_domain::{PodName, ShardUid};
+use anabranch_domain::{PodName, ShardUid, Timestamp};
 use anabranch_net::{Connector, Tcp};
 pub(crate) use link::{Link, PeerError};
 pub(crate) use messages::{
@@ -58,6 +58,8 @@ pub struct Peers {
     is_leaving: AtomicBool,
     /// Shards whose log this process cannot read.
     unreadable: Mutex<BTreeSet<ShardUid>>,
+    /// Reads the system clock, for the others to compare theirs with.
+    system_clock: OnceLock<fn() -> Timestamp>,
     locate: Locate,
     connector: Arc<dyn Connector>,
     others: Mutex<HashMap<PodName, Arc<Peer>>>,
@@ -89,6 +91,7 @@ impl Peers {
             incarnation,
             is_leaving: AtomicBool::new(false),
             unreadable: Mutex::default(),
+            system_clock: OnceLock::new(),
             locate,
             connector,
             others: Mutex::default(),
@@ -154,6 +157,22 @@ impl Peers {
         known.collect()
     }
 
+    /// From now on, pings carry the time of `system_clock`.
+    pub fn report_time(&self, system_clock: fn() -> Timestamp) {
+        let _ = self.system_clock.set(system_clock);
+    }
+
+    /// The system clocks of the other living pods. `None` for one that has not told its time.
+    pub fn system_times(&self) -> Vec<Option<Timestamp>> {
+        let (peers, now) = (self.lock(), Instant::now());
+        let others = peers.iter().filter(|(pod, _)| **pod != self.pod);
+        let times = others.filter_map(|(_, peer)| {
+            let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+            health.is_reporting(now).then(|| health.system_time(now))
+        });
+        times.collect()
+    }
+
     fn url(&self, pod: &PodName) -> Option<String> {
         (self.locate)(pod)
     }
@@ -214,6 +233,7 @@ impl Peers {
             node: self.node,
             incarnation: self.incarnation,
             is_leaving: self.is_leaving.load(Ordering::Acquire),
+            system_time_ms: self.system_clock.get().map(|now| now().as_millis()),
         }
     }
 

@@ -324,7 +324,13 @@ impl ShardService for ShardServer {
                             .group()
                             .leadership()
                             .roles();
+                        let has_records = self.served.handle(shard_ref.borrowed());
+                        let has_records = has_records.has_records().await;
                         Outcome::Facts(pb::Facts {
+                            // With damage, only the deletion of the log may free the disk.
+                            has_records: has_records.unwrap_or_else(|error| {
+                                !matches!(error, ReadError::Log(error) if error.is_damage())
+                            }),
                             leader: roles.leader.map(|pod| pod.to_string()).unwrap_or_default(),
                             voters: roles.voters.iter().map(messages::replica_to).collect(),
                             ..messages::facts_to(&summary)
@@ -535,7 +541,10 @@ impl ShardService for ShardServer {
     async fn describe(&self, _: Request<pb::DescribeRequest>) -> RpcResult<pb::DescribeResponse> {
         let usage = self.store.usage();
         let usage = usage.map_err(|failed| Status::unavailable(failed.to_string()))?;
+        let doubt = self.served.registry.clock().doubt();
         Ok(Response::new(pb::DescribeResponse {
+            clock_problem: doubt.map(|it| it.to_string()).unwrap_or_default(),
+            clock_advice: doubt.map(|it| it.advice().to_owned()).unwrap_or_default(),
             disk_uid: self.manifest.disk().to_be_bytes().to_vec().into(),
             pod: self.own.pod.as_str().to_owned(),
             shards: self.manifest.all(),

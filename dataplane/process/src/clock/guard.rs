@@ -1,0 +1,148 @@
+//! Decides which jumps of the wall clock to follow, and which of them count as time that has passed. Pure.
+
+use std::time::Duration;
+
+use anabranch_domain::Timestamp;
+use anabranch_domain::retention::CLOCK_SKEW_MAX;
+
+use super::{ClockDoubt, ClockHistory, TOLERANCE, agree, distance};
+
+/// How long a jump must last before it is followed. A shorter one leaves no trace in arrival times.
+const SETTLING_TIME: Duration = Duration::from_mins(1);
+/// The same for a large jump back. Following a wrong one would make `AT_TIMESTAMP` miss earlier records.
+const SETTLING_TIME_BACK: Duration = Duration::from_hours(24);
+
+/// When the time between a stop and the next start counts towards the age of records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockRules {
+    /// A longer stop is treated as a jump of the clock.
+    pub downtime_max: Duration,
+    /// How long the process runs before a stop counts, so that time synchronisation can correct the clock.
+    pub wait: Duration,
+}
+
+#[derive(Debug)]
+pub(super) struct Guard {
+    pub history: ClockHistory,
+    rules: ClockRules,
+    /// Milliseconds that the process has run.
+    uptime: u64,
+    /// The last reading of the wall clock.
+    wall: Timestamp,
+    /// The uptime since which the wall clock has not agreed with the history.
+    differs_since: Option<u64>,
+    /// The uptime until which stored times may be right although they are ahead.
+    unconfirmed_until: u64,
+}
+
+impl Guard {
+    /// Trusts `wall`.
+    pub(super) const fn new(wall: Timestamp, rules: ClockRules) -> Self {
+        Self {
+            history: ClockHistory::starting_at(wall),
+            rules,
+            uptime: 0,
+            wall,
+            differs_since: None,
+            unconfirmed_until: 0,
+        }
+    }
+
+    /// Continues the history of the last run.
+    pub(super) fn resume(&mut self, history: ClockHistory) {
+        self.history = history;
+        let gap = self.wall.saturating_since(self.history.expected());
+        if gap > TOLERANCE {
+            self.history.jump(self.wall, true);
+        } else {
+            self.history.advance(millis(gap));
+        }
+    }
+
+    /// Continues after a run that left no history, only the newest time of each shard.
+    pub(super) fn resume_after(&mut self, stored: &[Timestamp]) {
+        let limit = self.wall.plus(CLOCK_SKEW_MAX);
+        // Either such a time or the clock is wrong. It must not become the history: everything else would expire.
+        if stored.iter().any(|time| *time > limit) {
+            self.unconfirmed_until = self.uptime + millis(SETTLING_TIME_BACK);
+        }
+        if let Some(newest) = stored.iter().filter(|time| **time <= limit).max() {
+            self.resume(ClockHistory::starting_at(self.wall.min(*newest)));
+        }
+    }
+
+    pub(super) const fn advance_to(&mut self, uptime: u64) {
+        self.history.advance(uptime.saturating_sub(self.uptime));
+        self.uptime = uptime;
+    }
+
+    /// Whether `wall` is the first reading after a jump.
+    pub(super) fn is_new_jump(&self, wall: Timestamp) -> bool {
+        self.differs_since.is_none() && !agree(wall, self.history.expected())
+    }
+
+    /// Takes a reading of the wall clock. `is_certain` if it is the time of a majority that overrules this machine.
+    pub(super) fn read(&mut self, wall: Timestamp, is_certain: bool) {
+        self.wall = wall;
+        let expected = self.history.expected();
+        if !agree(wall, expected) {
+            let since = *self.differs_since.get_or_insert(self.uptime);
+            let (low, high) = self.history.bounds();
+            let undoes_jump = (low.minus(TOLERANCE)..=high.plus(TOLERANCE)).contains(&wall);
+            let settling_time = if wall.plus(CLOCK_SKEW_MAX) < expected {
+                SETTLING_TIME_BACK
+            } else {
+                SETTLING_TIME
+            };
+            if !(is_certain || undoes_jump || self.uptime - since >= millis(settling_time)) {
+                return;
+            }
+            self.history.jump(wall, false);
+        }
+        self.differs_since = None;
+        let ClockRules { downtime_max, wait } = self.rules;
+        self.history.accept_stops(downtime_max, wait);
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        match self.differs_since {
+            None => self.wall,
+            Some(_) => self.history.expected(),
+        }
+    }
+
+    pub(super) fn horizon(&self, age: Duration) -> Timestamp {
+        self.history.horizon(age).min(self.wall.minus(age))
+    }
+
+    pub(super) fn earliest(&self) -> Timestamp {
+        self.history.bounds().0.min(self.wall)
+    }
+
+    pub(super) const fn is_confirmed(&self) -> bool {
+        self.uptime >= self.unconfirmed_until
+    }
+
+    pub(super) fn doubt(&self) -> Option<ClockDoubt> {
+        let expected = self.history.expected();
+        if self.differs_since.is_some() && self.wall < expected {
+            return Some(ClockDoubt::Behind(distance(self.wall, expected)));
+        }
+        let ahead = self.wall.saturating_since(self.earliest());
+        let stops = self.history.pending_stops(self.rules.downtime_max);
+        // Smaller jumps do not count either, but nobody has to know.
+        if ahead.saturating_sub(stops) > CLOCK_SKEW_MAX {
+            Some(ClockDoubt::Ahead(ahead))
+        } else {
+            (stops > CLOCK_SKEW_MAX).then_some(ClockDoubt::Stopped(stops))
+        }
+    }
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+#[path = "guard_test.rs"]
+mod tests;

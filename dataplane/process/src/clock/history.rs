@@ -1,0 +1,192 @@
+//! The times that a clock has shown, as spans without a jump. Pure.
+//!
+//! **Invariant:** [`ClockHistory::horizon`] of an age is not later than any time that the clock has shown within that
+//! age. This holds whichever side of a jump is the right one.
+
+use std::time::Duration;
+
+use anabranch_domain::Timestamp;
+use serde::{Deserialize, Serialize};
+
+const VERSION: u32 = 1;
+/// Beyond this number, the two oldest spans become one.
+const SPANS_MAX: usize = 64;
+
+/// What a process must remember of its clock for the next start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Stored", into = "Stored")]
+pub struct ClockHistory {
+    /// Oldest first.
+    earlier: Vec<Span>,
+    current: Span,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Span {
+    from: Timestamp,
+    /// How much time has certainly passed.
+    millis: u64,
+    /// The process did not run during the jump to `from`, so that time may really have passed.
+    is_after_stop: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    version: u32,
+    spans: Vec<Span>,
+}
+
+impl TryFrom<Stored> for ClockHistory {
+    type Error = String;
+
+    fn try_from(Stored { version, mut spans }: Stored) -> Result<Self, String> {
+        if version != VERSION {
+            return Err(format!(
+                "it has version {version}, and this release reads version {VERSION}"
+            ));
+        }
+        let current = spans.pop().ok_or("it has no span")?;
+        Ok(Self {
+            earlier: spans,
+            current,
+        })
+    }
+}
+
+impl From<ClockHistory> for Stored {
+    fn from(history: ClockHistory) -> Self {
+        Self {
+            version: VERSION,
+            spans: history.spans().copied().collect(),
+        }
+    }
+}
+
+impl Span {
+    const fn length(&self) -> Duration {
+        Duration::from_millis(self.millis)
+    }
+
+    fn end(&self) -> Timestamp {
+        self.from.plus(self.length())
+    }
+}
+
+impl ClockHistory {
+    pub(super) const fn starting_at(from: Timestamp) -> Self {
+        Self {
+            earlier: Vec::new(),
+            current: Span {
+                from,
+                millis: 0,
+                is_after_stop: false,
+            },
+        }
+    }
+
+    fn spans(&self) -> impl DoubleEndedIterator<Item = &Span> {
+        self.earlier.iter().chain([&self.current])
+    }
+
+    /// The time if the clock has not jumped since the last span began.
+    pub(super) fn expected(&self) -> Timestamp {
+        self.current.end()
+    }
+
+    pub(super) const fn advance(&mut self, millis: u64) {
+        self.current.millis = self.current.millis.saturating_add(millis);
+    }
+
+    pub(super) fn jump(&mut self, to: Timestamp, is_after_stop: bool) {
+        let is_back = to < self.expected();
+        self.earlier.push(self.current);
+        self.current = Span {
+            from: to,
+            millis: 0,
+            is_after_stop: is_after_stop && !is_back,
+        };
+        if is_back {
+            // What looked like a stop may have been the error that this jump corrects.
+            for span in &mut self.earlier {
+                span.is_after_stop = false;
+            }
+        }
+        if self.earlier.len() >= SPANS_MAX {
+            let oldest = self.earlier.remove(0);
+            let next = &mut self.earlier[0];
+            next.from = oldest.from.min(next.from.minus(oldest.length()));
+            next.millis = next.millis.saturating_add(oldest.millis);
+            next.is_after_stop = false;
+        }
+    }
+
+    /// Each span, newest first, with the time that has certainly passed since its end.
+    fn with_ages(&self) -> impl Iterator<Item = (&Span, Duration)> {
+        self.spans().rev().scan(Duration::ZERO, |age, span| {
+            let since_end = *age;
+            *age = age.saturating_add(span.length());
+            Some((span, since_end))
+        })
+    }
+
+    /// The lowest time that the clock has shown within `age`.
+    pub(super) fn horizon(&self, age: Duration) -> Timestamp {
+        let spans = self.with_ages().enumerate();
+        let within = spans.take_while(|(_, (_, since_end))| *since_end <= age);
+        let lowest = within.map(|(index, (span, since_end))| {
+            let time = span.end().minus(age.saturating_sub(since_end));
+            // The oldest span also stands for the time before it.
+            let is_oldest = index == self.earlier.len();
+            if is_oldest { time } else { time.max(span.from) }
+        });
+        lowest.min().unwrap_or(Timestamp::EPOCH)
+    }
+
+    /// The lowest and the highest time that it is now, if any one of the spans was right.
+    pub(super) fn bounds(&self) -> (Timestamp, Timestamp) {
+        let times = self.with_ages().map(|(span, age)| span.end().plus(age));
+        times.fold((Timestamp::MAX, Timestamp::EPOCH), |(low, high), time| {
+            (low.min(time), high.max(time))
+        })
+    }
+
+    /// The stops of at most `downtime_max`: the index of the span before each, its length, and the time since it.
+    fn stops(&self, downtime_max: Duration) -> impl Iterator<Item = (usize, Duration, Duration)> {
+        let before = self.earlier.iter().enumerate().rev();
+        let pairs = before.zip(self.with_ages());
+        pairs.filter_map(move |((index, before), (after, age))| {
+            let gap = after.from.saturating_since(before.end());
+            let is_stop = after.is_after_stop && gap <= downtime_max;
+            is_stop.then(|| (index, gap, age.saturating_add(after.length())))
+        })
+    }
+
+    /// The total length of the stops that [`Self::accept_stops`] is going to accept.
+    pub(super) fn pending_stops(&self, downtime_max: Duration) -> Duration {
+        self.stops(downtime_max).map(|(_, gap, _)| gap).sum()
+    }
+
+    /// Counts the stops that ended at least `wait` ago as time that has passed.
+    pub(super) fn accept_stops(&mut self, downtime_max: Duration, wait: Duration) {
+        loop {
+            let due = self.stops(downtime_max).find(|(_, _, age)| *age >= wait);
+            let Some((index, _, _)) = due else {
+                return;
+            };
+            let before = self.earlier.remove(index);
+            let after = self.earlier.get_mut(index).unwrap_or(&mut self.current);
+            *after = Span {
+                millis: (after.end().as_millis()).saturating_sub(before.from.as_millis()),
+                ..before
+            };
+        }
+    }
+
+    /// Drops the spans that ended more than `age` ago.
+    pub(super) fn forget(&mut self, age: Duration) {
+        let old = self.with_ages().filter(|(_, since_end)| *since_end > age);
+        let count = old.count();
+        self.earlier.drain(..count);
+    }
+}

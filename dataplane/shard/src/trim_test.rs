@@ -1,0 +1,169 @@
+//! Trims and searches in logs with damaged entries, and with times from a wrong clock.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use anabranch_domain::{InitialState, Timestamp};
+use anabranch_process::Clock;
+use anabranch_shard_api::ReadFrom;
+use anabranch_store::keys::LogKey;
+use anabranch_store::{Family, WriteSet, commit};
+
+use crate::handle_test::{World, everything, open, records, texts};
+use crate::{RetentionTarget, ShardHandle, ShardRegistry, Sweeper};
+
+/// In seconds, like all times here.
+const YEAR: u64 = 365 * 86_400;
+
+struct ConfirmedClock(AtomicU64);
+
+impl Clock for ConfirmedClock {
+    fn now(&self) -> Timestamp {
+        Timestamp::from_secs(self.0.load(Ordering::Relaxed))
+    }
+
+    fn is_confirmed(&self) -> bool {
+        true
+    }
+}
+
+struct Log {
+    world: World,
+    clock: Arc<ConfirmedClock>,
+    registry: Arc<ShardRegistry>,
+    shard: Arc<ShardHandle>,
+}
+
+impl Log {
+    /// One entry for each time. Its record is the time as text.
+    async fn with(times: &[u64]) -> Self {
+        let mut world = World::new();
+        world.limits.tail_cache_bytes_max = 0;
+        let log = Self::open(world, Arc::new(ConfirmedClock(AtomicU64::new(0))));
+        for time in times {
+            log.put(*time).await;
+        }
+        log
+    }
+
+    fn open(world: World, clock: Arc<ConfirmedClock>) -> Self {
+        let (store, keys) = (world.store.clone(), world.keys.clone());
+        let registry = Arc::new(ShardRegistry::new(store, world.limits, keys, clock.clone()));
+        Self {
+            shard: open(&registry),
+            world,
+            clock,
+            registry,
+        }
+    }
+
+    async fn reopen(self) -> Self {
+        self.registry.stop().await;
+        Self::open(self.world, self.clock)
+    }
+
+    /// Returns the arrival time.
+    async fn put(&self, time: u64) -> u64 {
+        self.clock.0.store(time, Ordering::Relaxed);
+        let appended = self.shard.append(records(&[&time.to_string()])).await;
+        appended.expect("it appends").arrival.as_secs()
+    }
+
+    async fn read(&self, from: ReadFrom) -> Vec<u64> {
+        let batch = self.shard.read(from, everything()).await;
+        let texts = texts(&batch.expect("it reads")).into_iter();
+        texts.map(|(_, it)| it.parse().expect("a time")).collect()
+    }
+
+    /// Trims in rounds of two entries.
+    async fn trim(&self, before: u64) {
+        let before = Timestamp::from_secs(before);
+        while self.shard.trim(before, 2).await.expect("it trims").has_more {}
+    }
+
+    async fn damage(&self, ordinal: u64) {
+        let batch = self.shard.read(ReadFrom::Ordinal(0), everything()).await;
+        let end = batch.expect("it reads").high_watermark;
+        let index = end.end_index - end.next_ordinal + ordinal;
+        let key = LogKey::new(self.shard.uid(), index).encode();
+        let stored = self.world.store.get(Family::Log, &key).expect("it reads");
+        let mut bytes = stored.expect("the entry").to_vec();
+        bytes[50] ^= 1;
+        let mut set = WriteSet::new();
+        set.put(Family::Log, key, bytes);
+        commit(&*self.world.store, set).await.expect("it writes");
+    }
+}
+
+#[tokio::test]
+async fn arrival_times_go_back_only_after_a_large_error() {
+    let log = Log::with(&[1_000]).await;
+    assert_eq!(log.put(900).await, 1_000);
+    assert_eq!(log.put(YEAR).await, YEAR);
+    assert_eq!(log.put(1_100).await, 1_100);
+    let end = log.shard.high_watermark().await.expect("the end");
+    assert_eq!(end.last_arrival.as_secs(), 1_100);
+    assert_eq!(log.reopen().await.put(1_050).await, 1_100);
+}
+
+#[tokio::test]
+async fn entries_from_the_future_are_found_and_trimmed_by_their_neighbours() {
+    for wrong in [1, 2, 7, 20] {
+        let future = vec![YEAR; wrong];
+        let times = [&[100, 200][..], &future, &[300, 400, 500]].concat();
+        let log = Log::with(&times).await;
+        let at = |time| ReadFrom::Timestamp(Timestamp::from_secs(time));
+        assert_eq!(log.read(at(150)).await, times[1..]);
+        assert_eq!(log.read(at(250)).await, times[2..]);
+        assert_eq!(log.read(at(350)).await, [400, 500]);
+        log.trim(250).await;
+        assert_eq!(log.read(ReadFrom::TrimHorizon).await, times[2..]);
+        log.trim(350).await;
+        assert_eq!(log.read(ReadFrom::TrimHorizon).await, [400, 500]);
+    }
+}
+
+#[tokio::test]
+async fn the_entry_that_replicated_state_needs_is_never_passed() {
+    let log = Log::with(&[100, 2 * YEAR, YEAR, 200, 300]).await;
+    log.trim(YEAR).await;
+    let left = log.read(ReadFrom::TrimHorizon).await;
+    assert!(left.ends_with(&[YEAR, 200, 300]), "{left:?}");
+}
+
+#[tokio::test]
+async fn a_damaged_entry_expires_with_the_next_one() {
+    let times: Vec<u64> = (1..=30).map(|number| number * 100).collect();
+    for damaged in [0, 1, 4] {
+        let log = Log::with(&times).await;
+        log.damage(damaged).await;
+        let log = log.reopen().await;
+        log.trim(times[usize::try_from(damaged).expect("small")] + 50)
+            .await;
+        let read = log.shard.read(ReadFrom::Ordinal(damaged), everything());
+        assert!(read.await.is_err(), "its time is unknown, so it stays");
+        log.trim(2_850).await;
+        let log = log.reopen().await;
+        assert_eq!(log.read(ReadFrom::TrimHorizon).await, [2_900, 3_000]);
+    }
+}
+
+#[tokio::test]
+async fn the_last_entries_of_an_idle_log_expire_from_when_their_time_was_seen_to_be_wrong() {
+    let log = Log::with(&[100, YEAR]).await;
+    let sweeper = Sweeper::new(log.registry.clone());
+    let sweep = async |now, horizon| {
+        log.clock.0.store(now, Ordering::Relaxed);
+        let target = RetentionTarget {
+            shard: log.shard.uid(),
+            initial_state: InitialState::open(Timestamp::EPOCH),
+            horizon: Timestamp::from_secs(horizon),
+        };
+        sweeper.sweep_future(&[target]).await;
+        log.read(ReadFrom::TrimHorizon).await
+    };
+    assert_eq!(sweep(200, 50).await, [100, YEAR]);
+    assert_eq!(sweep(350, 200).await, [100, YEAR]);
+    log.put(350).await;
+    assert_eq!(sweep(360, 210).await, [350]);
+}

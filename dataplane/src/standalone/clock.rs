@@ -1,0 +1,133 @@
+//! Starts the guarded clock of a process that stores records, saves its history, and reports its doubts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_catalog::Catalog;
+use anabranch_domain::{InitialState, ShardUid};
+use anabranch_process::{Clock, ClockDoubt, ClockRules, GuardedClock, StateCache};
+use anabranch_shard::ShardRegistry;
+use prometheus::{GaugeVec, Opts, Registry};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::options::StorageOptions;
+
+/// The file in the data directory.
+const HISTORY: &str = "clock.json";
+/// A stop counts after this many retention intervals, and no sooner than [`WAIT_MIN`].
+const WAIT_INTERVALS: u32 = 10;
+const WAIT_MIN: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// After a crash, the time since the last save looks like part of the stop.
+const CHECKS_PER_SAVE: u64 = 10;
+
+/// The guarded clock of this process, with its file and its metric.
+#[derive(Clone)]
+pub(crate) struct ClockKeeper {
+    pub(crate) clock: Arc<GuardedClock>,
+    cache: StateCache,
+    is_trusted: bool,
+    doubts: GaugeVec,
+}
+
+impl ClockKeeper {
+    pub(crate) fn new(
+        system: Arc<dyn Clock>,
+        cache: StateCache,
+        storage: &StorageOptions,
+        registry: &Registry,
+    ) -> prometheus::Result<Self> {
+        let rules = ClockRules {
+            downtime_max: storage.downtime_max,
+            wait: (storage.retention_interval.saturating_mul(WAIT_INTERVALS)).max(WAIT_MIN),
+        };
+        let help = "Size of a jump or an error of the system clock that retention does not follow. The reason is stopped, \
+                    ahead, behind or outvoted";
+        let options = Opts::new("anabranch_clock_doubt_seconds", help);
+        let doubts = GaugeVec::new(options, &["reason"])?;
+        registry.register(Box::new(doubts.clone()))?;
+        let keeper = Self {
+            clock: Arc::new(GuardedClock::new(system, rules)),
+            cache,
+            is_trusted: storage.trusts_clock,
+            doubts,
+        };
+        keeper.set_metric(None);
+        Ok(keeper)
+    }
+
+    /// Tells the clock when the last run ended. Call it before the first write. `stored` are the shards on this disk:
+    /// they are read only if there is no saved history.
+    pub(crate) async fn resume(
+        &self,
+        shards: &ShardRegistry,
+        stored: Vec<(ShardUid, InitialState)>,
+    ) {
+        if self.is_trusted {
+            warn!("the system clock is not checked at this start, because --trust-clock is set");
+            self.clock.resume_after(&[]);
+        } else if let Some(history) = self.cache.load(HISTORY) {
+            self.clock.resume(history);
+        } else {
+            let mut times = Vec::new();
+            for (uid, initial_state) in stored {
+                // Users of a shard that cannot be loaded get the error.
+                let end = shards.shard(uid, initial_state).high_watermark().await;
+                times.push(end.map_or(initial_state.arrival_floor, |end| end.last_arrival));
+            }
+            self.clock.resume_after(&times);
+        }
+    }
+
+    /// Runs until `stop` is cancelled.
+    pub(crate) async fn run(self, catalog: Arc<dyn Catalog>, stop: CancellationToken) {
+        let mut reported = None;
+        for check in 0_u64.. {
+            let doubt = self.clock.doubt();
+            self.set_metric(doubt);
+            let reason = doubt.map(ClockDoubt::reason);
+            let is_changed = std::mem::replace(&mut reported, reason) != reason;
+            if is_changed {
+                log(doubt);
+            }
+            if is_changed || check.is_multiple_of(CHECKS_PER_SAVE) {
+                let snapshot = catalog.snapshot();
+                let hours = snapshot.streams.values().map(|it| it.retention_hours).max();
+                if let Some(hours) = hours {
+                    self.clock.forget(Duration::from_hours(hours.into()));
+                }
+                self.save().await;
+            }
+            let waited = stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await;
+            if waited.is_none() {
+                break;
+            }
+        }
+        self.save().await;
+    }
+
+    async fn save(&self) {
+        let (cache, history) = (self.cache.clone(), self.clock.history());
+        // The cache logs a failure.
+        let _ = tokio::task::spawn_blocking(move || cache.save(HISTORY, &history)).await;
+    }
+
+    fn set_metric(&self, doubt: Option<ClockDoubt>) {
+        for reason in ClockDoubt::REASONS {
+            let doubt = doubt.filter(|doubt| doubt.reason() == reason);
+            let seconds = doubt.map_or(0.0, |doubt| doubt.size().as_secs_f64());
+            self.doubts.with_label_values(&[reason]).set(seconds);
+        }
+    }
+}
+
+fn log(doubt: Option<ClockDoubt>) {
+    if let Some(doubt) = doubt {
+        let (reason, advice) = (doubt.reason(), doubt.advice());
+        warn!(reason, %doubt, advice, "the system clock may be wrong");
+    } else {
+        info!("retention follows the system clock again");
+    }
+}

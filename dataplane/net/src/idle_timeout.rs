@@ -12,12 +12,15 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
+use crate::head_timeout::Reads;
+
 /// Wraps a stream with an idle deadline.
 #[derive(Debug)]
 pub(crate) struct IdleTimeout<S> {
     stream: S,
     idle_max: Duration,
     last_progress: Instant,
+    reads: Reads,
     /// Re-armed only when it fires early: moving a timer on every byte would cost more than the byte.
     timer: Pin<Box<Sleep>>,
 }
@@ -30,8 +33,13 @@ impl<S> IdleTimeout<S> {
             stream,
             idle_max,
             last_progress: now,
+            reads: Reads::default(),
             timer: Box::pin(tokio::time::sleep_until(now + idle_max)),
         }
+    }
+
+    pub(crate) fn reads(&self) -> Reads {
+        self.reads.clone()
     }
 
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
@@ -55,6 +63,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
         let this = &mut *self;
         match Pin::new(&mut this.stream).poll_read(context, buffer) {
             Poll::Ready(done) => {
+                this.reads.add();
                 this.last_progress = Instant::now();
                 Poll::Ready(done)
             }

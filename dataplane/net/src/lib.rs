@@ -5,6 +5,7 @@
 mod connection_metrics;
 mod connector;
 pub mod grpc;
+mod head_timeout;
 mod idle_timeout;
 mod internal_tls;
 mod listener;

@@ -18,13 +18,14 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use crate::head_timeout::HeadTimer;
 use crate::idle_timeout::IdleTimeout;
 use crate::tls::TlsFiles;
 use crate::watched_file::WatchedFile;
@@ -45,7 +46,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// Time limits for clients.
 #[derive(Debug, Clone, Copy)]
 pub struct ClientTimeouts {
-    /// Until a request head is complete, from the first byte of a connection or from the last response (HTTP/1.1).
+    /// Until a request head is complete, from its first byte (HTTP/1.1).
     pub request_head_max: Duration,
     /// Without a byte in either direction.
     pub idle_max: Duration,
@@ -73,6 +74,8 @@ impl<T> RequestHandler for T where
 pub struct Connections {
     timeouts: ClientTimeouts,
     slots: Arc<Semaphore>,
+    /// The number of accepted connections that wait for a slot.
+    waiting: watch::Sender<usize>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -83,6 +86,7 @@ impl Connections {
         Self {
             timeouts,
             slots: Arc::new(Semaphore::new(connections_max)),
+            waiting: watch::Sender::new(0),
             tasks: TaskTracker::new(),
             stop,
         }
@@ -96,16 +100,15 @@ impl Connections {
         tls: Option<Arc<WatchedFile<TlsFiles>>>,
     ) {
         while let Some(socket) = self.accept(&listener).await {
-            let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await else {
+            let Some(slot) = self.slot().await else {
                 return;
             };
-            let (handler, tls, stop) = (handler.clone(), tls.clone(), self.stop.clone());
-            let timeouts = self.timeouts;
+            let (connections, handler, tls) = (self.clone(), handler.clone(), tls.clone());
             self.tasks.spawn(async move {
                 let _slot = slot;
                 match tls {
-                    None => serve_connection(socket, handler, timeouts, stop).await,
-                    Some(tls) => serve_tls(socket, handler, timeouts, &tls, stop).await,
+                    None => serve_connection(socket, handler, &connections).await,
+                    Some(tls) => serve_tls(socket, handler, &tls, &connections).await,
                 }
             });
         }
@@ -120,6 +123,17 @@ impl Connections {
                 "connections still open at the end of the grace period"
             );
         }
+    }
+
+    /// While this waits, idle HTTP/1.1 connections make room.
+    async fn slot(&self) -> Option<OwnedSemaphorePermit> {
+        if let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
+            return Some(slot);
+        }
+        self.waiting.send_modify(|count| *count += 1);
+        let slot = Arc::clone(&self.slots).acquire_owned().await;
+        self.waiting.send_modify(|count| *count -= 1);
+        slot.ok()
     }
 
     async fn accept(&self, listener: &TcpListener) -> Option<TcpStream> {
@@ -159,13 +173,12 @@ fn is_of_one_connection(error: &io::Error) -> bool {
 async fn serve_tls(
     socket: TcpStream,
     handler: impl RequestHandler,
-    timeouts: ClientTimeouts,
     tls: &WatchedFile<TlsFiles>,
-    stop: CancellationToken,
+    connections: &Connections,
 ) {
     let acceptor = TlsAcceptor::from(tls.current());
     match timeout(TLS_HANDSHAKE_MAX, acceptor.accept(socket)).await {
-        Ok(Ok(stream)) => serve_connection(stream, handler, timeouts, stop).await,
+        Ok(Ok(stream)) => serve_connection(stream, handler, connections).await,
         Ok(Err(error)) => debug!(%error, "TLS handshake failed"),
         Err(_) => debug!("TLS handshake timed out"),
     }
@@ -174,16 +187,16 @@ async fn serve_tls(
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     handler: impl RequestHandler,
-    timeouts: ClientTimeouts,
-    stop: CancellationToken,
+    connections: &Connections,
 ) {
-    let io = TokioIo::new(IdleTimeout::new(stream, timeouts.idle_max));
-    let builder = connection_builder(timeouts);
-    let connection = builder.serve_connection(io, handler);
+    let stream = IdleTimeout::new(stream, connections.timeouts.idle_max);
+    let head_timer = HeadTimer::new(stream.reads(), connections.waiting.subscribe());
+    let builder = connection_builder(head_timer, connections.timeouts);
+    let connection = builder.serve_connection(TokioIo::new(stream), handler);
     tokio::pin!(connection);
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,
-        () = stop.cancelled() => {
+        () = connections.stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
@@ -193,11 +206,14 @@ async fn serve_connection(
     }
 }
 
-fn connection_builder(timeouts: ClientTimeouts) -> auto::Builder<TokioExecutor> {
+fn connection_builder(
+    head_timer: HeadTimer,
+    timeouts: ClientTimeouts,
+) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
-        .timer(TokioTimer::new())
+        .timer(head_timer)
         .header_read_timeout(timeouts.request_head_max)
         .half_close(false);
     builder
@@ -209,4 +225,83 @@ fn connection_builder(timeouts: ClientTimeouts) -> auto::Builder<TokioExecutor> 
         .keep_alive_interval(Duration::from_secs(30))
         .keep_alive_timeout(Duration::from_secs(20));
     builder
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::service::service_fn;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    const TIMEOUTS: ClientTimeouts = ClientTimeouts {
+        request_head_max: Duration::from_secs(10),
+        idle_max: Duration::from_mins(10),
+    };
+
+    fn one_slot() -> Connections {
+        Connections::new(1, TIMEOUTS, CancellationToken::new())
+    }
+
+    async fn connect(connections: &Connections) -> DuplexStream {
+        let (client, server) = tokio::io::duplex(4096);
+        let (slot, connections) = (connections.slot().await, connections.clone());
+        let handler = service_fn(|_| async { Ok::<_, Infallible>(Response::new(Body::empty())) });
+        tokio::spawn(async move {
+            let _slot = slot;
+            serve_connection(server, handler, &connections).await;
+        });
+        client
+    }
+
+    async fn request(client: &mut DuplexStream) {
+        let head = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n";
+        client.write_all(head).await.expect("open");
+        let mut response = Vec::with_capacity(4096);
+        client.read_buf(&mut response).await.expect("a response");
+        assert!(response.starts_with(b"HTTP/1.1 200"));
+    }
+
+    /// In seconds of the paused clock.
+    async fn time_until_closed(client: &mut DuplexStream) -> u64 {
+        let began = Instant::now();
+        client.read_to_end(&mut Vec::new()).await.expect("closed");
+        began.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_stays_between_requests_until_it_is_idle() {
+        let mut client = connect(&one_slot()).await;
+        request(&mut client).await;
+        sleep(Duration::from_mins(9)).await;
+        request(&mut client).await;
+        assert_eq!(time_until_closed(&mut client).await, 600);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_limit_of_each_head_starts_with_its_first_byte() {
+        for earlier_requests in [0, 1, 2] {
+            let mut client = connect(&one_slot()).await;
+            for _ in 0..earlier_requests {
+                request(&mut client).await;
+            }
+            sleep(Duration::from_secs(8)).await;
+            client.write_all(b"GET / ").await.expect("open");
+            sleep(Duration::from_secs(6)).await;
+            client.write_all(b"HTTP").await.expect("open");
+            assert_eq!(time_until_closed(&mut client).await, 4);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_connection_makes_room_for_a_new_one() {
+        let connections = one_slot();
+        let mut idle = connect(&connections).await;
+        request(&mut idle).await;
+        let began = Instant::now();
+        request(&mut connect(&connections).await).await;
+        assert_eq!(began.elapsed().as_secs(), 10);
+        assert_eq!(time_until_closed(&mut idle).await, 0);
+    }
 }

@@ -1,13 +1,19 @@
 //! `PutMetricData` of CloudWatch:
 //! <https://docs.aws.amazon.com/AmazonCloudWatch/latest/APIReference/API_PutMetricData.html>.
 
+use std::fmt;
 use std::marker::PhantomData;
 
+use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::codec::{self, Codec};
 use crate::error::{ApiError, ErrorKind};
+use crate::query_form;
 use crate::service::ServiceProtocol;
+
+/// The size limit of a request after decompression. CloudWatch accepts 1 MiB.
+pub const REQUEST_BYTES_MAX: usize = 2 << 20;
 
 /// The input of `PutMetricData`, as far as Prometheus can represent it.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -67,20 +73,42 @@ struct Number(f64);
 
 impl<'de> Deserialize<'de> for Number {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        #[derive(Deserialize)]
-        #[serde(untagged)]
-        enum Form {
-            Number(f64),
-            Text(String),
+        deserializer.deserialize_any(NumberVisitor)
+    }
+}
+
+/// Unlike an untagged enum, a visitor rejects a list or a map without holding it in memory.
+struct NumberVisitor;
+
+#[allow(
+    clippy::cast_precision_loss,
+    reason = "CloudWatch's values are doubles"
+)]
+impl Visitor<'_> for NumberVisitor {
+    type Value = Number;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a finite number")
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Number, E> {
+        if number.is_finite() {
+            Ok(Number(number))
+        } else {
+            Err(E::custom("a value is not a finite number"))
         }
-        let number = match Form::deserialize(deserializer)? {
-            Form::Number(number) => Some(number),
-            Form::Text(text) => text.parse().ok(),
-        };
-        let number = number.filter(|number| number.is_finite());
-        number
-            .map(Self)
-            .ok_or_else(|| serde::de::Error::custom("a value is not a finite number"))
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Number, E> {
+        self.visit_f64(number as f64)
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Number, E> {
+        self.visit_f64(number as f64)
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Number, E> {
+        self.visit_f64(text.parse().unwrap_or(f64::NAN))
     }
 }
 
@@ -88,11 +116,14 @@ impl PutMetricData {
     /// Reads a request.
     pub fn parse(protocol: &ServiceProtocol, body: &[u8]) -> Result<Self, ApiError> {
         let parsed = match protocol {
+            _ if body.len() > REQUEST_BYTES_MAX => {
+                Err("The request is larger than 2 MiB.".to_owned())
+            }
             ServiceProtocol::Json => codec::read(Codec::Json, body, PhantomData).map_err(|it| it.0),
             ServiceProtocol::Cbor => codec::read(Codec::Cbor, body, PhantomData).map_err(|it| it.0),
-            ServiceProtocol::Query(form) => {
-                Self::deserialize(form).map_err(|error| error.to_string())
-            }
+            ServiceProtocol::Query => query_form::document(body)
+                .map_err(|error| error.to_string())
+                .and_then(|form| Self::deserialize(form).map_err(|error| error.to_string())),
         };
         parsed.map_err(|text| ApiError::new(ErrorKind::ValidationException, text))
     }
@@ -162,6 +193,17 @@ mod tests {
         for (datum, expected) in cases {
             assert_eq!(parse(&datum), expected, "{datum}");
         }
+    }
+
+    #[test]
+    fn a_request_above_the_size_limit_is_not_parsed() {
+        let body = json!({"Namespace": "n".repeat(REQUEST_BYTES_MAX)}).to_string();
+        let refused = PutMetricData::parse(&ServiceProtocol::Json, body.as_bytes());
+        let message = refused.expect_err("too large").message;
+        assert_eq!(
+            message.as_deref(),
+            Some("The request is larger than 2 MiB.")
+        );
     }
 
     #[test]

@@ -22,6 +22,7 @@ mod field;
 pub mod opaque_token;
 pub mod pipe_state;
 pub mod protocol;
+mod query_form;
 mod request;
 mod response;
 pub mod schema;

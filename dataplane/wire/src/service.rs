@@ -9,14 +9,12 @@
 //! | Query | the form fields `Action` and `Version` |
 //! | REST | method and path; none of the services here uses it |
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use serde_json::Value;
 
 use crate::codec::{Codec, media_type};
 use crate::error::{ApiError, ErrorKind};
 use crate::protocol::{Head, Response};
+use crate::query_form;
 
 /// The prefix of `X-Amz-Target` for Anabranch's own operations, which are signed like those of Kinesis.
 pub const OWN_TARGET_PREFIX: &str = "Anabranch_20261201";
@@ -24,8 +22,6 @@ const DYNAMODB_TARGET: &str = "DynamoDB_20120810.";
 const CLOUDWATCH_SERVICE: &str = "GraniteServiceVersion20100801";
 const CLOUDWATCH_VERSION: &str = "2010-08-01";
 const STS_VERSION: &str = "2011-06-15";
-/// `MetricData.member.1.Dimensions.member.1.Name` has seven parts.
-const QUERY_DEPTH_MAX: usize = 10;
 
 /// An AWS service that this server answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,13 +59,12 @@ pub struct ServiceCall {
 pub enum ServiceProtocol {
     Json,
     Cbor,
-    /// The form fields, as a document.
-    Query(Value),
+    Query,
 }
 
 impl ServiceCall {
     /// Returns the call if the request belongs to DynamoDB, CloudWatch or STS, or is for an own operation. Costs next to
-    /// nothing for requests of Kinesis.
+    /// nothing for requests of Kinesis. `body` is not compressed.
     pub fn of(head: &Head<'_>, path: &str, body: &[u8]) -> Option<Self> {
         let call = |service, operation: &str, protocol| {
             let operation = operation.to_owned();
@@ -101,14 +96,13 @@ impl ServiceCall {
         if media_type(head.content_type?) != "application/x-www-form-urlencoded" {
             return None;
         }
-        let form = form_document(body);
-        let service = match form["Version"].as_str()? {
+        let service = match query_form::field(body, "Version")?.as_str() {
             CLOUDWATCH_VERSION => Service::CloudWatch,
             STS_VERSION => Service::Sts,
             _ => return None,
         };
-        let operation = form["Action"].as_str()?.to_owned();
-        call(service, &operation, ServiceProtocol::Query(form))
+        let operation = query_form::field(body, "Action")?;
+        call(service, &operation, ServiceProtocol::Query)
     }
 
     /// The response to a successful call. `output` is a JSON document, and `xml` its form in the Query protocol.
@@ -117,7 +111,7 @@ impl ServiceCall {
             ServiceProtocol::Json => ("application/x-amz-json-1.0", output),
             // All outputs in CBOR are empty.
             ServiceProtocol::Cbor => ("application/cbor", Bytes::from_static(b"\xa0")),
-            ServiceProtocol::Query(_) => {
+            ServiceProtocol::Query => {
                 let operation = &self.operation;
                 let body = format!("<{operation}Response>{xml}</{operation}Response>");
                 ("text/xml", body.into())
@@ -141,7 +135,7 @@ impl ServiceCall {
                 content_type: Some("application/cbor"),
                 ..Response::error(Codec::Cbor, error)
             },
-            ServiceProtocol::Query(_) => xml_error(error),
+            ServiceProtocol::Query => xml_error(error),
         }
     }
 }
@@ -154,11 +148,16 @@ pub fn unknown_service(head: &Head<'_>, service: &str) -> Response {
          AWS_ENDPOINT_URL_STS, so that other services keep their own endpoint."
     );
     let error = ApiError::new(ErrorKind::UnknownOperationException, message);
+    error_without_call(head, &error)
+}
+
+/// An error for a request whose operation is not known, in the protocol of its content type.
+pub fn error_without_call(head: &Head<'_>, error: &ApiError) -> Response {
     let content_type = media_type(head.content_type.unwrap_or_default());
     if content_type.contains("json") {
-        Response::error(Codec::Json, &error)
+        Response::error(Codec::Json, error)
     } else {
-        xml_error(&error)
+        xml_error(error)
     }
 }
 
@@ -187,55 +186,8 @@ fn escape_xml(text: &str) -> String {
         .replace('>', "&gt;")
 }
 
-/// A node of a form whose field names are paths.
-#[derive(Default)]
-struct Node {
-    text: Option<String>,
-    members: BTreeMap<String, Node>,
-}
-
-/// Converts form fields such as `MetricData.member.1.MetricName=Time` to a document:
-/// `{"MetricData": [{"MetricName": "Time"}]}`. Ignores fields that are nested too deeply.
-fn form_document(body: &[u8]) -> Value {
-    let mut root = Node::default();
-    for (name, value) in form_urlencoded::parse(body) {
-        if name.split('.').count() > QUERY_DEPTH_MAX {
-            continue;
-        }
-        let mut node = &mut root;
-        for member in name.split('.') {
-            node = node.members.entry(member.to_owned()).or_default();
-        }
-        node.text = Some(value.into_owned());
-    }
-    root.into_value()
-}
-
-impl Node {
-    fn into_value(mut self) -> Value {
-        if let Some(list) = self.members.remove("member") {
-            let mut items: Vec<_> = list.members.into_iter().collect();
-            items.sort_by_key(|(number, _)| number.parse::<u64>().unwrap_or(u64::MAX));
-            return items
-                .into_iter()
-                .map(|(_, item)| item.into_value())
-                .collect();
-        }
-        if let Some(text) = self.text {
-            return text.into();
-        }
-        let members = self.members.into_iter();
-        members
-            .map(|(name, member)| (name, member.into_value()))
-            .collect::<serde_json::Map<_, _>>()
-            .into()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn call(head: Head<'_>, path: &str, body: &str) -> Option<(Service, String)> {
@@ -300,14 +252,5 @@ mod tests {
         for (head, path, body, expected) in cases {
             assert_eq!(call(head, path, body), expected, "{head:?} {path} {body}");
         }
-    }
-
-    #[test]
-    fn form_fields_become_a_document() {
-        let form = b"A=1&L.member.2.X=b&L.member.10.X=c&L.member.1.X=a+%26&L.member.1.V.member.1=7";
-        let expected = json!({"A": "1", "L": [{"X": "a &", "V": ["7"]}, {"X": "b"}, {"X": "c"}]});
-        assert_eq!(form_document(form), expected);
-        let deep = format!("{}=1", "a.".repeat(100_000));
-        assert_eq!(form_document(deep.as_bytes()), json!({}));
     }
 }

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import datetime
+import gzip
 
 import pytest
 
 from harness import kinesis as k
 from harness.server import Server
+from harness.wire import Wire
 
 CREDENTIALS = """
 - accessKeyId: AKIDWORKER
@@ -46,6 +48,43 @@ def test_metrics_of_clients_become_series(server):
     assert f"anabranch_cloudwatch_metric_count{{{labels}}} 6" in text
     with k.refused("UnknownOperationException", contains="Read metrics from Prometheus."):
         cloudwatch.list_metrics()
+
+
+def post_form(server, body, **headers):
+    """The Query protocol, as older SDKs speak it."""
+    sent = Wire(server).headers("", "application/x-www-form-urlencoded; charset=utf-8") | headers
+    del sent["X-Amz-Target"]
+    return Wire(server).request(body=body, headers=sent)
+
+
+METRICS_FORM = "Action=PutMetricData&Version=2010-08-01&Namespace=old-app"
+GZIP = {"Content-Encoding": "gzip"}
+
+
+def test_a_compressed_form_of_the_largest_size_is_read(server):
+    metric = "&MetricData.member.{0}.MetricName=Old&" + "&".join(f"MetricData.member.{{0}}.Values.member.{it}=2" for it in range(1, 151))
+    form = METRICS_FORM + "".join(metric.format(number) for number in range(1, 161))
+    assert 900_000 < len(form) < 2**20
+    assert post_form(server, gzip.compress(form.encode()), **GZIP).status == 200
+    (line,) = [it for it in server.metrics().splitlines() if it.startswith("anabranch_cloudwatch_metric_sum") and "old-app" in it]
+    assert line.endswith(" 48000")
+
+
+def test_forms_that_expand_are_rejected_with_the_reason():
+    def deep(count):
+        return METRICS_FORM + "".join(f"&{number}.........=" for number in range(count))
+
+    with Server() as server:
+        before = server.resident_mib()
+        for body, headers, reason in [
+            (deep(100_000), {}, b"more than 50000 members"),
+            (deep(800_000), {}, b"larger than 2 MiB"),
+            (gzip.compress(bytes(50 << 20)), GZIP, b"larger than 2 MiB"),
+            (METRICS_FORM, GZIP, b"not in gzip format"),
+        ]:
+            answer = post_form(server, body, **headers)
+            assert (answer.status, reason in answer.body) == (400, True), answer.body
+        assert server.resident_mib() < before + 100
 
 
 @pytest.mark.parametrize("service", ["events", "s3", "sns"])

@@ -2,14 +2,15 @@
 
 use std::io::Read as _;
 
+use anabranch_wire::cloudwatch::REQUEST_BYTES_MAX;
 use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 
-/// The size limit of a decompressed body: the largest request of CloudWatch has 1 MiB.
-const BYTES_MAX: u64 = 2 << 20;
+/// The size limit of a decompressed body.
+const BYTES_MAX: u64 = REQUEST_BYTES_MAX as u64;
 
-pub(super) fn decompress(content_encoding: Option<&str>, body: &Bytes) -> Result<Bytes, ApiError> {
+pub(crate) fn decompress(content_encoding: Option<&str>, body: &Bytes) -> Result<Bytes, ApiError> {
     if !content_encoding.is_some_and(|encoding| encoding.eq_ignore_ascii_case("gzip")) {
         return Ok(body.clone());
     }

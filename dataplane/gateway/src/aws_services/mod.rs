@@ -13,6 +13,7 @@ use anabranch_wire::service::{Service, ServiceCall};
 use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
 
+pub(crate) use compression::decompress;
 pub(crate) use tables::check_table;
 pub use tables::send as send_to_tables;
 
@@ -36,15 +37,13 @@ pub(crate) fn operation_name(call: &ServiceCall) -> Option<&'static str> {
     }
 }
 
-/// Executes a call. `content_encoding` is the header of the request.
+/// Executes a call. `body` is not compressed.
 pub(crate) async fn execute(
     services: &Services,
     caller: &Caller,
     call: &ServiceCall,
-    content_encoding: Option<&str>,
-    body: &Bytes,
+    body: Bytes,
 ) -> Result<Response, ApiError> {
-    let body = compression::decompress(content_encoding, body)?;
     match call.service {
         Service::DynamoDb => match TableOperation::from_name(&call.operation) {
             Some(operation) => tables::execute(services, caller, call, operation, body).await,

@@ -121,8 +121,17 @@ impl Gateway {
         let admitted = body::read(body, &self.bodies, self.body_time_limit)
             .await
             .map_err(body_error)?;
-        if let Some(call) = ServiceCall::of(head, parts.uri.path(), &admitted.bytes) {
-            return Err(self.serve(parts, &call, &admitted.bytes, summary).await);
+        // A form names its operation in the body, which may be compressed.
+        let encoding = text(&parts.headers, header::CONTENT_ENCODING);
+        let plain = aws_services::decompress(encoding, &admitted.bytes);
+        let form = plain.as_deref().unwrap_or_default();
+        if let Some(call) = ServiceCall::of(head, parts.uri.path(), form) {
+            let signed = &admitted.bytes;
+            return Err(self.serve(parts, &call, signed, plain, summary).await);
+        }
+        if let (Err(error), None) = (&plain, head.target) {
+            summary.error = Some(error.kind);
+            return Err(service::error_without_call(head, error));
         }
         let (action, codec) =
             protocol::classify(head, &admitted.bytes).map_err(or_other_service)?;
@@ -136,12 +145,13 @@ impl Gateway {
             })
     }
 
-    /// Responds to a call of another service.
+    /// Responds to a call of another service. The signature covers the body as it was sent.
     async fn serve(
         &self,
         parts: &Parts,
         call: &ServiceCall,
         body: &Bytes,
+        decompressed: Result<Bytes, ApiError>,
         summary: &mut RequestSummary,
     ) -> protocol::Response {
         summary.other_operation = aws_services::operation_name(call);
@@ -150,8 +160,7 @@ impl Gateway {
             let caller = self
                 .authenticator
                 .authenticate(call.service, parts, body, now)?;
-            let encoding = text(&parts.headers, header::CONTENT_ENCODING);
-            aws_services::execute(&self.services, &caller, call, encoding, body).await
+            aws_services::execute(&self.services, &caller, call, decompressed?).await
         };
         execute.await.unwrap_or_else(|error| {
             summary.error = Some(error.kind);
@@ -198,12 +207,12 @@ async fn serve(gateway: Arc<Gateway>, request: Request<Body>, id: RequestId) -> 
     let head = head(&parts);
     let mut summary = RequestSummary::default();
     let response = match gateway.process(&parts, &head, body, &mut summary).await {
-        Ok((codec, output)) => respond::success(codec, output),
+        Ok((codec, output)) => respond::success(summary.action, codec, output),
         Err(response) => respond::complete(response),
     };
     let took = started.elapsed();
     record(&gateway, &summary, response.status().as_u16(), took);
-    respond::with_common_headers(response, &id, &head)
+    respond::with_common_headers(response, &id, &head, gateway.services.now())
 }
 
 fn record(gateway: &Gateway, summary: &RequestSummary, status: u16, took: Duration) {

@@ -1,10 +1,13 @@
 //! Creates HTTP responses from operation outputs and errors.
 
-use anabranch_wire::Codec;
+use anabranch_domain::Timestamp;
 use anabranch_wire::protocol::{self, Head};
+use anabranch_wire::shapes::PutRecordsOutput;
+use anabranch_wire::{Action, Codec};
 use axum::body::Body;
-use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, DATE, HeaderName, HeaderValue};
 use axum::http::{Response, StatusCode};
+use jiff::fmt::rfc2822::DateTimePrinter;
 
 use super::RequestId;
 use crate::operations;
@@ -12,12 +15,19 @@ use crate::operations;
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const EXTENDED_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
+const KEY_ORDER: HeaderName = HeaderName::from_static(PutRecordsOutput::KEY_ORDER_HEADER);
 /// Required in responses of Smithy RPC v2.
 const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
+/// Without it, nginx holds events back until its buffer is full.
+const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 const EVENT_STREAM: HeaderValue = HeaderValue::from_static("application/vnd.amazon.eventstream");
 
 /// The response of a successful operation.
-pub(crate) fn success(codec: Codec, output: operations::OperationOutput) -> Response<Body> {
+pub(crate) fn success(
+    action: Option<Action>,
+    codec: Codec,
+    output: operations::OperationOutput,
+) -> Response<Body> {
     match output {
         operations::OperationOutput::Body(bytes) => {
             let length = HeaderValue::from(bytes.len());
@@ -25,11 +35,16 @@ pub(crate) fn success(codec: Codec, output: operations::OperationOutput) -> Resp
             let headers = response.headers_mut();
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(codec.content_type()));
             headers.insert(CONTENT_LENGTH, length);
+            if action == Some(Action::PutRecords) {
+                headers.insert(KEY_ORDER, HeaderValue::from_static("kept"));
+            }
             response
         }
         operations::OperationOutput::EventStream(stream) => {
             let mut response = Response::new(Body::from_stream(stream));
-            response.headers_mut().insert(CONTENT_TYPE, EVENT_STREAM);
+            let headers = response.headers_mut();
+            headers.insert(CONTENT_TYPE, EVENT_STREAM);
+            headers.insert(PROXY_BUFFERING, HeaderValue::from_static("no"));
             response
         }
     }
@@ -55,11 +70,12 @@ pub(crate) fn complete(complete: protocol::Response) -> Response<Body> {
     response
 }
 
-/// Adds the request IDs and the CORS headers.
+/// Adds the request IDs, the date and the CORS headers.
 pub(crate) fn with_common_headers(
     mut response: Response<Body>,
     id: &RequestId,
     head: &Head<'_>,
+    now: Timestamp,
 ) -> Response<Body> {
     let headers = response.headers_mut();
     let mut insert = |name: HeaderName, value: &str| {
@@ -69,6 +85,10 @@ pub(crate) fn with_common_headers(
         }
     };
     insert(REQUEST_ID, id.as_str());
+    // SDKs correct their signing time by the date. hyper's own stands still after the clock has stepped back.
+    if let Some(date) = http_date(now) {
+        insert(DATE, &date);
+    }
     if !protocol::is_preflight(head) {
         insert(EXTENDED_ID, &id.extended());
     }
@@ -78,4 +98,11 @@ pub(crate) fn with_common_headers(
         }
     }
     response
+}
+
+fn http_date(now: Timestamp) -> Option<String> {
+    let now = jiff::Timestamp::from_second(i64::try_from(now.as_secs()).ok()?).ok()?;
+    DateTimePrinter::new()
+        .timestamp_to_rfc9110_string(&now)
+        .ok()
 }

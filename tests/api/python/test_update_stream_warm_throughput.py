@@ -30,8 +30,9 @@ def test_the_target_becomes_current(committed):
 
 def test_without_the_commitment_it_is_refused(limited, make_limited_stream):
     name = make_limited_stream(StreamModeDetails={"StreamMode": "ON_DEMAND"})
-    with k.refused("ValidationException", f"Account {k.ACCOUNT_ID} is not enabled for minimum throughput billing commitment"):
-        limited.update_stream_warm_throughput(StreamName=name, WarmThroughputMiBps=8)
+    for stream in (name, "no-such"):
+        with k.refused("ValidationException", f"Account {k.ACCOUNT_ID} is not enabled for minimum throughput billing commitment"):
+            limited.update_stream_warm_throughput(StreamName=stream, WarmThroughputMiBps=8)
 
 
 def test_a_provisioned_stream_is_refused(committed):

@@ -94,10 +94,11 @@ fn parse_filter(input: &FilterInput) -> Result<ShardFilter, ApiError> {
         any_shard_id("ShardId", text)
     };
     let time = || {
-        input
-            .timestamp
-            .map(domain_time)
-            .ok_or_else(|| missing("Timestamp"))
+        input.timestamp.map(domain_time).ok_or_else(|| {
+            errors::invalid_argument(
+                "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP.",
+            )
+        })
     };
     match input.kind.as_str() {
         "AFTER_SHARD_ID" => Ok(ShardFilter::AfterShardId(shard()?)),

@@ -92,6 +92,6 @@ fn each_filter_requires_its_member() {
     );
     assert_eq!(
         refusal(&filtered("AT_TIMESTAMP", None, None)),
-        "Timestamp must be specified when ShardFilter type is AT_TIMESTAMP."
+        "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP."
     );
 }

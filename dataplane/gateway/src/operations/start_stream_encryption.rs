@@ -23,10 +23,12 @@ fn validate(input: &StartStreamEncryptionInput) -> Result<KeyId, ApiError> {
 }
 
 fn key_not_found(key: &str) -> ApiError {
-    ApiError::new(
-        ErrorKind::KMSNotFoundException,
-        format!("Invalid keyId {key}"),
-    )
+    let message = if key.starts_with("arn:") && key.contains(":key/") {
+        format!("Key '{key}' does not exist")
+    } else {
+        format!("Invalid keyId {key}")
+    };
+    ApiError::new(ErrorKind::KMSNotFoundException, message)
 }
 
 pub(crate) async fn execute(

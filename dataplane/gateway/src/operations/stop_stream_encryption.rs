@@ -1,7 +1,7 @@
 //! `StopStreamEncryption`: stops encrypting new records. Encrypted records stay readable.
 
 use anabranch_domain::access::Caller;
-use anabranch_domain::catalog::StopStreamEncryption;
+use anabranch_domain::catalog::{StopStreamEncryption, Stream, StreamStatus};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::StopStreamEncryptionInput;
 
@@ -19,6 +19,33 @@ fn validate(input: &StopStreamEncryptionInput) -> Result<(), ApiError> {
     }
 }
 
+/// A key has a short name, and an ARN that ends with it.
+fn short_name(key: &str) -> &str {
+    let resource = key
+        .strip_prefix("arn:")
+        .and_then(|arn| arn.splitn(5, ':').nth(4));
+    resource.map_or(key, |it| it.strip_prefix("key/").unwrap_or(it))
+}
+
+fn check_key(stream: &Stream, key: &str) -> Result<(), ApiError> {
+    match &stream.encryption {
+        // The catalog rejects this, with the status.
+        _ if stream.status != StreamStatus::Active => Ok(()),
+        None => Err(errors::invalid_argument(
+            "Cannot stop encrypting an unencrypted stream.",
+        )),
+        // The message is unrecorded.
+        Some(current) if short_name(current.as_str()) != short_name(key) => {
+            Err(errors::invalid_argument(format!(
+                "Stream {} is encrypted with the key {}, not with {key}.",
+                stream.name,
+                current.as_str()
+            )))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
 pub(crate) async fn execute(
     services: &Services,
     _: &Caller,
@@ -27,6 +54,7 @@ pub(crate) async fn execute(
     validate(&input)?;
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
     let stream = addressing::stream(&services.snapshot(), address)?;
+    check_key(&stream, &input.key_id)?;
     let change = StopStreamEncryption {
         stream: stream.name.clone(),
     };

@@ -1,12 +1,13 @@
 //! `UpdateStreamWarmThroughput`: sets the throughput for which an on-demand stream keeps shards.
 
 use anabranch_domain::access::Caller;
-use anabranch_domain::catalog::{ScaleStream, Stream, UpdateStreamWarmThroughput};
+use anabranch_domain::catalog::{ChangeError, ScaleStream, Stream, UpdateStreamWarmThroughput};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{UpdateStreamWarmThroughputInput, UpdateStreamWarmThroughputOutput};
 
 use crate::request::addressing::StreamAddress;
-use crate::request::{addressing, change, parse, render};
+use crate::request::errors::ErrorContext;
+use crate::request::{addressing, change, errors, parse, render};
 use crate::services::Services;
 
 pub(crate) async fn execute(
@@ -16,7 +17,18 @@ pub(crate) async fn execute(
 ) -> Result<UpdateStreamWarmThroughputOutput, ApiError> {
     let mibps = parse::count(input.warm_throughput_mibps)?;
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
-    let stream = addressing::stream(&services.snapshot(), address)?;
+    let snapshot = services.snapshot();
+    let account = &snapshot.account;
+    // AWS checks the account before it looks for the stream.
+    if !account.billing_commitment.is_enabled_at(services.now()) {
+        let resource = address.name();
+        let refusal = ChangeError::WarmThroughputNeedsCommitment;
+        return Err(errors::from_change_error(
+            &refusal,
+            ErrorContext { account, resource },
+        ));
+    }
+    let stream = addressing::stream(&snapshot, address)?;
     let change = UpdateStreamWarmThroughput {
         stream: stream.name.clone(),
         mibps,

@@ -185,6 +185,7 @@ pub(crate) fn consumer(
                 }),
                 None => Err(errors::consumer_not_found(
                     name,
+                    stream.name.as_str(),
                     snapshot.account.id.as_str(),
                 )),
             }
@@ -198,14 +199,27 @@ pub(crate) fn consumer(
 
 /// Finds the consumer with this ARN. The ARN of an earlier consumer with the same name is not found.
 pub(crate) fn consumer_by_arn(snapshot: &Snapshot, text: &str) -> Result<FoundConsumer, ApiError> {
+    find_consumer(snapshot, text, |arn| {
+        format!("{} with creation timestamp {}", arn.name, arn.created_secs)
+    })
+}
+
+/// `describe` names the consumer in the error.
+fn find_consumer(
+    snapshot: &Snapshot,
+    text: &str,
+    describe: fn(&ConsumerArn) -> String,
+) -> Result<FoundConsumer, ApiError> {
     let account = &snapshot.account;
-    let not_found = || errors::consumer_not_found(text, account.id.as_str());
-    let arn: ConsumerArn = text.parse().map_err(|_| not_found())?;
+    let arn: ConsumerArn = text
+        .parse()
+        .map_err(|_| errors::not_a_consumer(text, account.id.as_str()))?;
+    let not_found = || {
+        let (stream, account) = (&arn.stream_arn.stream, &arn.stream_arn.account);
+        errors::consumer_not_found(&describe(&arn), stream.as_str(), account.as_str())
+    };
     if arn.stream_arn.account != account.id || arn.stream_arn.region != account.region {
-        return Err(errors::consumer_not_found(
-            text,
-            arn.stream_arn.account.as_str(),
-        ));
+        return Err(not_found());
     }
     let stream = snapshot
         .streams
@@ -214,7 +228,7 @@ pub(crate) fn consumer_by_arn(snapshot: &Snapshot, text: &str) -> Result<FoundCo
     if arn.created_secs == 0 {
         return Ok(FoundConsumer {
             stream: Arc::clone(stream),
-            consumer: Arc::new(Consumer::unregistered(arn.name)),
+            consumer: Arc::new(Consumer::unregistered(arn.name.clone())),
         });
     }
     let consumer = stream.consumers.get(&arn.name).ok_or_else(not_found)?;
@@ -230,7 +244,8 @@ pub(crate) fn consumer_by_arn(snapshot: &Snapshot, text: &str) -> Result<FoundCo
 /// Finds the stream or consumer with this ARN.
 pub(crate) fn resource(snapshot: &Snapshot, arn: &str) -> Result<Resource, ApiError> {
     if arn.contains("/consumer/") {
-        return consumer_by_arn(snapshot, arn).map(Resource::Consumer);
+        // The operations on resources leave the creation time out of their message.
+        return find_consumer(snapshot, arn, |arn| arn.name.to_string()).map(Resource::Consumer);
     }
     let not_found = |error: ApiError| match error.kind {
         // AWS repeats the ARN of the request in this message.

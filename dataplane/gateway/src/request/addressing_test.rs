@@ -134,10 +134,15 @@ fn an_earlier_consumer_with_the_same_name_is_not_found() {
     let earlier = format!("{ARN}/consumer/app:1600000000");
     let refusal = consumer_by_arn(&catalog(), &earlier).expect_err("gone");
     assert_eq!(
-        refusal.message,
-        Some(format!(
-            "Consumer {earlier}, account 000000000000 not found."
-        ))
+        refusal.message.as_deref(),
+        Some(
+            "Consumer app with creation timestamp 1600000000 under stream: orders, account 000000000000 not found."
+        )
+    );
+    let refusal = resource(&catalog(), &earlier).expect_err("gone");
+    assert_eq!(
+        refusal.message.as_deref(),
+        Some("Consumer app under stream: orders, account 000000000000 not found.")
     );
 }
 

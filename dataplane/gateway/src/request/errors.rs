@@ -163,8 +163,8 @@ pub(crate) fn from_change_error(refusal: &ChangeError, context: ErrorContext<'_>
         E::ConsumerExists { stream, consumer } => in_use(format!(
             "Consumer {consumer} under stream {stream} already exists for account {account}."
         )),
-        E::ConsumerNotFound { consumer, .. } => {
-            consumer_not_found(consumer.as_str(), account.as_str())
+        E::ConsumerNotFound { stream, consumer } => {
+            consumer_not_found(consumer.as_str(), stream.as_str(), account.as_str())
         }
         E::ConsumerDeleting { stream, consumer } => in_use(format!(
             "Consumer {consumer} under stream: {stream} , account {account} is not in ACTIVE status."
@@ -254,8 +254,15 @@ pub(crate) fn stream_not_found(stream: &str, account: &str) -> ApiError {
 }
 
 /// `ResourceNotFoundException`: no such consumer.
-pub(crate) fn consumer_not_found(consumer: &str, account: &str) -> ApiError {
-    not_found(format!("Consumer {consumer}, account {account} not found."))
+pub(crate) fn consumer_not_found(consumer: &str, stream: &str, account: &str) -> ApiError {
+    not_found(format!(
+        "Consumer {consumer} under stream: {stream}, account {account} not found."
+    ))
+}
+
+/// `ResourceNotFoundException`: the text is not the ARN of a consumer. Unrecorded.
+pub(crate) fn not_a_consumer(text: &str, account: &str) -> ApiError {
+    not_found(format!("Consumer {text}, account {account} not found."))
 }
 
 /// `ResourceNotFoundException`: no such shard, in an operation that changes the shard. `shard` may be an invalid ID.

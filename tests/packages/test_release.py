@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import tarfile
 
 import pytest
 
@@ -38,6 +39,13 @@ def test_bill_of_materials_lists_what_is_linked(package):
     known = {component["bom-ref"] for component in document["components"]} | {"anabranch"}
     for entry in document["dependencies"]:
         assert known >= {entry["ref"], *entry["dependsOn"]}
+
+
+def test_image_has_the_licences_of_its_libraries(package):
+    with tarfile.open(package("anabranch-*-image-*.tar")) as image:
+        (manifest,) = json.load(image.extractfile("manifest.json"))
+        with tarfile.open(fileobj=image.extractfile(manifest["Layers"][-1])) as layer:
+            assert b"preact" in layer.extractfile("usr/share/doc/anabranch/THIRD-PARTY-LICENSES").read()
 
 
 def test_chart_names_the_published_image(package):

@@ -74,7 +74,7 @@ def _build(release: Release, programs: list[Program]) -> None:
 
 def _build_image(release: Release, native_program: Program) -> None:
     name = f"anabranch-{release.version}-image-linux-{native_program.architecture.name}.tar"
-    anabranch.build(release.target / name, anabranch.release_binary().parent)
+    anabranch.build(release.target / name, anabranch.release_binary().parent, dependencies.licences())
 
 
 if __name__ == "__main__":

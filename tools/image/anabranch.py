@@ -44,17 +44,20 @@ def release_binary() -> Path:
     return binary
 
 
-def build(target: Path, built: Path) -> tuple[str, str]:
-    """Make the image from the programs in a folder; its name and digest."""
+def build(target: Path, built: Path, licences: str | None = None) -> tuple[str, str]:
+    """Make the image from the programs in a folder; its name and digest. `licences` are those of the libraries."""
     programs = [built / name for name in PROGRAMS if (built / name).exists()]
     if built / PROGRAMS[0] not in programs:
         raise SystemExit(f"image: {built / PROGRAMS[0]} is not there: run `make build` first")
     with tempfile.TemporaryDirectory(prefix="anabranch-image-") as scratch:
         stripped = [_strip(program, Path(scratch)) for program in programs]
-        own = Layer([File(f"/usr/local/bin/{program.name}", program, mode=0o755) for program in stripped])
+        files = [File(f"/usr/local/bin/{program.name}", program, mode=0o755) for program in stripped]
+        files.append(File("/usr/share/doc/anabranch/LICENSE", ROOT / "LICENSE"))
+        if licences:
+            files.append(File("/usr/share/doc/anabranch/THIRD-PARTY-LICENSES", licences.encode()))
         image = Image(
             name=name(),
-            layers=[_base(programs), own],
+            layers=[_base(programs), Layer(files)],
             entrypoint=["/usr/local/bin/anabranch"],
             user=f"{USER}:{USER}",
             environment=["PATH=/usr/local/bin", "SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt", "HOME=/home/nonroot"],

@@ -62,8 +62,8 @@ GZIP = {"Content-Encoding": "gzip"}
 
 
 def test_a_compressed_form_of_the_largest_size_is_read(server):
-    metric = "&MetricData.member.{0}.MetricName=Old&" + "&".join(f"MetricData.member.{{0}}.Values.member.{it}=2" for it in range(1, 151))
-    form = METRICS_FORM + "".join(metric.format(number) for number in range(1, 161))
+    fields = ["MetricName=Old", *(f"Values.member.{it}=2" for it in range(1, 151))]
+    form = METRICS_FORM + "".join(f"&MetricData.member.{number}.{field}" for number in range(1, 161) for field in fields)
     assert 900_000 < len(form) < 2**20
     assert post_form(server, gzip.compress(form.encode()), **GZIP).status == 200
     (line,) = [it for it in server.metrics().splitlines() if it.startswith("anabranch_cloudwatch_metric_sum") and "old-app" in it]

@@ -54,10 +54,14 @@ def test_fan_out_and_large_calls_pass(proxied):
     proxied.create_stream(StreamName="orders", ShardCount=1)
     k.wait_active(proxied, "orders")
     consumer = proxied.register_stream_consumer(StreamARN=k.stream_arn("orders"), ConsumerName="app")["Consumer"]["ConsumerARN"]
-    k.eventually(lambda: proxied.describe_stream_consumer(ConsumerARN=consumer)["ConsumerDescription"]["ConsumerStatus"] == "ACTIVE")
+    k.eventually(
+        lambda: proxied.describe_stream_consumer(ConsumerARN=consumer)["ConsumerDescription"]["ConsumerStatus"] == "ACTIVE"
+    )
     proxied.put_record(StreamName="orders", PartitionKey="a", Data=b"small")
     position = {"Type": "TRIM_HORIZON"}
-    events = proxied.subscribe_to_shard(ConsumerARN=consumer, ShardId="shardId-000000000000", StartingPosition=position)["EventStream"]
+    events = proxied.subscribe_to_shard(ConsumerARN=consumer, ShardId="shardId-000000000000", StartingPosition=position)[
+        "EventStream"
+    ]
     # A buffered response would end in the client's read timeout.
     records = next(found for event in events if (found := event["SubscribeToShardEvent"]["Records"]))
     events.close()

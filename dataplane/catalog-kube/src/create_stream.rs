@@ -74,7 +74,8 @@ impl KubernetesCatalog {
             .and_then(|shard| shard.stream_uid.parse().ok());
         let uid = uid.unwrap_or_else(|| StreamUid::from_bits(entropy.random_u128()));
         let change = create(&spec, uid, entropy)?;
-        let empty = Snapshot::new(account, Limits::unlimited());
+        let mut empty = Snapshot::new(account, Limits::unlimited());
+        empty.deleted = self.shared.newest.load().deleted.clone();
         let (after, mut touched) = empty.apply(&change.into(), self.shared.clock.now())?;
         touched.retain(|key| match key {
             ObjectKey::Shard(_, id) => !existing.contains_key(id.to_string().as_str()),

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Change, ChangeError, Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
+use anabranch_domain::{PodName, Timestamp};
 use anabranch_store::StoreError;
 pub use autoscaler::Autoscaler;
 use autoscaler::ScalingReport;
@@ -40,6 +41,17 @@ pub trait Catalog: Send + Sync + 'static {
     /// Whether the snapshot is known to be up to date. While it is not, for example during an outage of the Kubernetes
     /// API, an object that is missing in the snapshot may exist.
     fn is_current(&self) -> bool {
+        true
+    }
+
+    /// When a single server opened its data directory, which may be an older copy than the one it served before. `None`
+    /// in a cluster.
+    fn opened_at(&self) -> Option<Timestamp> {
+        None
+    }
+
+    /// Whether a stream that is created through the API can get a replica on this existing pod.
+    fn may_place_new_stream_on(&self, _pod: &PodName) -> bool {
         true
     }
 

@@ -9,11 +9,12 @@ use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use anabranch_domain::StreamUid;
 use anabranch_domain::catalog::{
     Account, Change, ObjectKey, Restore, RestoreError, Snapshot, Stream,
 };
 use anabranch_domain::quota::Limits;
+use anabranch_domain::sequence_number::DeletedStreams;
+use anabranch_domain::{StreamUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
@@ -34,6 +35,7 @@ pub struct LocalCatalog {
 struct State {
     store: Arc<dyn Store>,
     clock: Arc<dyn Clock>,
+    opened_at: Timestamp,
     newest: ArcSwap<Snapshot>,
     version: watch::Sender<u64>,
     scaling: std::sync::Mutex<HashMap<StreamUid, ScalingReport>>,
@@ -62,6 +64,7 @@ impl LocalCatalog {
         let version = watch::Sender::new(snapshot.version);
         let state = State {
             store,
+            opened_at: clock.now(),
             clock,
             newest: ArcSwap::from_pointee(snapshot),
             version,
@@ -121,6 +124,10 @@ impl Catalog for LocalCatalog {
         self.state.version.subscribe()
     }
 
+    fn opened_at(&self) -> Option<Timestamp> {
+        Some(self.state.opened_at)
+    }
+
     fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {
         self.state.scaling().get(&stream.uid).cloned()
     }
@@ -152,7 +159,14 @@ fn write_set(before: &Snapshot, after: &Snapshot, touched: &[ObjectKey]) -> Writ
             set.put_critical(Family::Catalog, new.encode(), bytes);
         }
     }
+    if before.deleted != after.deleted {
+        set.put_critical(Family::Catalog, deleted_key(), after.deleted.encode());
+    }
     set
+}
+
+fn deleted_key() -> Vec<u8> {
+    CatalogKey::Installation("deleted-streams".to_owned()).encode()
 }
 
 fn restore(store: &dyn Store, mut restore: Restore) -> Result<Snapshot, OpenError> {
@@ -167,10 +181,15 @@ fn restore(store: &dyn Store, mut restore: Restore) -> Result<Snapshot, OpenErro
         }
     };
     store.scan(Family::Catalog, &range, Order::Forward, &mut visit)?;
-    match failed {
-        Some(error) => Err(error.into()),
-        None => Ok(restore.finish()?),
+    if let Some(error) = failed {
+        return Err(error.into());
     }
+    let mut snapshot = restore.finish()?;
+    let deleted = store.get(Family::Catalog, &deleted_key())?;
+    if let Some(deleted) = deleted.and_then(|bytes| DeletedStreams::decode(&bytes)) {
+        snapshot.deleted = deleted;
+    }
+    Ok(snapshot)
 }
 
 fn add(

@@ -92,9 +92,8 @@ impl Shard {
         self.parent.into_iter().chain(self.adjacent_parent)
     }
 
-    /// Whether the shard accepted records at `time`.
-    pub fn was_open_at(&self, time: Timestamp) -> bool {
-        self.opened_at.is_some_and(|opened| opened <= time)
-            && self.closed_at().is_none_or(|closed| time < closed)
+    /// Whether the shard can have records that arrived at `time` or later. The last ones can have the closing time.
+    pub fn reaches(&self, time: Timestamp) -> bool {
+        self.closed_at().is_none_or(|closed| time <= closed)
     }
 }

@@ -9,6 +9,7 @@ use super::edit::CatalogEdit;
 use super::{Account, Change, ChangeError, ObjectKey, Stream, StreamMode, StreamStatus};
 use crate::lineage::InvalidShardRanges;
 use crate::quota::Limits;
+use crate::sequence_number::DeletedStreams;
 use crate::{StreamName, Timestamp};
 
 /// Totals over all streams, updated with every change, so that quota checks need no iteration.
@@ -29,6 +30,7 @@ pub struct Snapshot {
     pub version: u64,
     /// The quotas that apply.
     pub limits: Arc<Limits>,
+    pub deleted: DeletedStreams,
     totals: Totals,
 }
 
@@ -39,6 +41,7 @@ impl Snapshot {
             streams: OrdMap::new(),
             version: 0,
             limits: Arc::new(limits),
+            deleted: DeletedStreams::default(),
             totals: Totals::default(),
         }
     }
@@ -99,6 +102,12 @@ impl Snapshot {
     }
 
     pub(super) fn put_stream(&mut self, stream: Arc<Stream>) {
+        // In a cluster, the shards leave the catalog before their stream.
+        if stream.status == StreamStatus::Deleting {
+            self.deleted.add(&stream);
+        } else if !stream.shards.is_empty() {
+            self.deleted.remove(&stream.name);
+        }
         self.totals.add(&stream);
         if let Some(before) = self.streams.insert(stream.name.clone(), stream) {
             self.totals.subtract(&before);
@@ -107,6 +116,7 @@ impl Snapshot {
 
     pub(super) fn take_stream(&mut self, name: &StreamName) -> Option<Arc<Stream>> {
         let stream = self.streams.remove(name)?;
+        self.deleted.add(&stream);
         self.totals.subtract(&stream);
         Some(stream)
     }

@@ -65,9 +65,7 @@ impl Fields<'_> {
             2 => self.sequence_number().map(Position::AfterSequence),
             3 => self.timestamp().map(Position::AtTimestamp),
             4 => Ok(Position::TrimHorizon),
-            5 => Ok(Position::Latest {
-                ordinal: self.number()?,
-            }),
+            5 => self.number().map(Position::Ordinal),
             6 => Ok(Position::Resume {
                 log_index: self.number()?,
                 ordinal: self.number()?,

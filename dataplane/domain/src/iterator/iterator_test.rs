@@ -22,7 +22,7 @@ fn any_position() -> impl Strategy<Value = Position> {
         number.prop_map(Position::AfterSequence),
         any::<u64>().prop_map(|ms| Position::AtTimestamp(Timestamp::from_millis(ms))),
         Just(Position::TrimHorizon),
-        any::<u64>().prop_map(|ordinal| Position::Latest { ordinal }),
+        any::<u64>().prop_map(Position::Ordinal),
         any::<(u64, u64)>()
             .prop_map(|(log_index, ordinal)| Position::Resume { log_index, ordinal }),
     ]

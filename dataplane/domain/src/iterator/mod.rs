@@ -23,7 +23,7 @@ const VERSION: u8 = 1;
 /// The position of the next record to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// The first record with this sequence number or a greater one.
+    /// The first record with this sequence number or a greater one. Only earlier releases issue this kind and the next.
     AtSequence(SequenceNumber),
     /// The first record with a greater sequence number.
     AfterSequence(SequenceNumber),
@@ -31,8 +31,8 @@ pub enum Position {
     AtTimestamp(Timestamp),
     /// The oldest available record.
     TrimHorizon,
-    /// The record with this ordinal: the next one when the iterator was issued.
-    Latest { ordinal: u64 },
+    /// The record with this ordinal.
+    Ordinal(u64),
     /// Where the previous read stopped.
     Resume {
         /// The log index where the previous read stopped. This hint lets the next read seek to its position.
@@ -98,7 +98,7 @@ impl ShardIterator {
                 bytes.extend(time.as_millis().to_be_bytes());
             }
             Position::TrimHorizon => bytes.push(4),
-            Position::Latest { ordinal } => {
+            Position::Ordinal(ordinal) => {
                 bytes.push(5);
                 bytes.extend(ordinal.to_be_bytes());
             }

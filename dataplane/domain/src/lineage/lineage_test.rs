@@ -84,19 +84,27 @@ fn each_filter_returns_the_shards_that_aws_documents() {
 }
 
 #[test]
-fn the_trim_horizon_moves_with_the_clock() {
+fn a_clock_that_is_ahead_hides_no_shard() {
     let story = Story::new();
-    assert_eq!(story.listed(ShardFilter::AtTrimHorizon, 25.5), [1, 2, 3]);
+    assert_eq!(story.listed(ShardFilter::AtTrimHorizon, 9_000.0), [0, 1]);
+}
+
+#[test]
+fn a_parent_is_listed_at_its_closing_time_because_its_last_record_can_have_it() {
+    let story = Story::new();
+    let at = |time| story.listed(ShardFilter::AtTimestamp(time), 3.0);
+    assert_eq!(at(story.at(1.0)), [0, 1]);
+    assert_eq!(at(story.at(1.0).plus(Duration::from_millis(1))), [1, 2, 3]);
+}
+
+#[test]
+fn a_reshard_after_the_clock_went_back_lists_no_shard_beside_its_ancestor() {
+    let mut story = Story::new();
+    story.catalog.now = story.at(0.2);
+    story.catalog.scale("s", 3);
     assert_eq!(
-        story.listed(ShardFilter::FromTrimHorizon, 25.5),
-        [1, 2, 3, 4],
-        "0 was closed more than a day ago"
-    );
-    assert_eq!(story.listed(ShardFilter::AtTrimHorizon, 27.0), [2, 4]);
-    // A time before the trim horizon is replaced by the trim horizon.
-    assert_eq!(
-        story.listed(ShardFilter::AtTimestamp(story.at(0.5)), 25.5),
-        [1, 2, 3]
+        story.listed(ShardFilter::AtTimestamp(story.at(0.5)), 3.0),
+        [0, 1]
     );
 }
 
@@ -137,6 +145,13 @@ fn an_expired_shard_leaves_its_children_without_a_parent() {
         story.listed(ShardFilter::FromTrimHorizon, 3.0),
         [1, 2, 3, 4]
     );
+    // A time before the trim horizon is replaced by the trim horizon.
+    for filter in [
+        ShardFilter::AtTrimHorizon,
+        ShardFilter::AtTimestamp(story.at(0.5)),
+    ] {
+        assert_eq!(story.listed(filter, 3.0), [1, 2, 3], "{filter:?}");
+    }
 }
 
 #[test]

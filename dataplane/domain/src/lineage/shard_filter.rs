@@ -1,13 +1,12 @@
 //! The shard filter of `ListShards`:
 //! [ShardFilter](https://docs.aws.amazon.com/kinesis/latest/APIReference/API_ShardFilter.html). It never returns shards
-//! that have not been opened yet, nor closed shards whose records have all expired.
+//! that have not been opened yet. It needs no clock: a closed shard leaves the catalog when its records have expired.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{Shard, Stream};
-use crate::retention::trim_horizon;
 use crate::{ShardId, Timestamp};
 
 /// Selects shards. Also stored in the encrypted `NextToken` of a listing, which is valid for five minutes.
@@ -29,33 +28,22 @@ pub enum ShardFilter {
 }
 
 impl ShardFilter {
-    /// The selected shards of a stream, in the order of their IDs. `now` determines the trim horizon. A time before the
-    /// trim horizon or before the stream's creation is replaced by it, as on AWS.
-    pub fn shards(self, stream: &Stream, now: Timestamp) -> impl Iterator<Item = &Arc<Shard>> {
-        let horizon = trim_horizon(now, stream.retention_hours);
-        let first_opened = stream
-            .shards
-            .values()
-            .filter_map(|shard| shard.opened_at)
-            .min()
-            .unwrap_or(horizon);
-        let earliest = horizon.max(first_opened);
-        let is_there = move |shard: &&Arc<Shard>| {
-            shard.opened_at.is_some() && shard.closed_at().is_none_or(|closed| closed >= horizon)
+    /// The selected shards of a stream, in the order of their IDs.
+    pub fn shards(self, stream: &Stream, _now: Timestamp) -> impl Iterator<Item = &Arc<Shard>> {
+        // A reader that starts at these shards and follows their children gets every record from `time` on.
+        let is_first_at = move |shard: &Shard, time| {
+            let mut parents = shard.parents().filter_map(|id| stream.shards.get(&id));
+            shard.reaches(time) && !parents.any(|parent| parent.reaches(time))
         };
-        stream
-            .shards
-            .values()
-            .filter(is_there)
-            .filter(move |shard| match self {
-                Self::AfterShardId(id) => shard.id > id,
-                Self::FromTrimHorizon => true,
-                Self::AtLatest => shard.closed_at().is_none(),
-                Self::AtTrimHorizon => shard.was_open_at(earliest),
-                Self::AtTimestamp(time) => shard.was_open_at(time.max(earliest)),
-                Self::FromTimestamp(time) => shard
-                    .closed_at()
-                    .is_none_or(|closed| closed > time.max(earliest)),
-            })
+        let shards = stream.shards.values();
+        let opened = shards.filter(|shard| shard.opened_at.is_some());
+        opened.filter(move |shard| match self {
+            Self::AfterShardId(id) => shard.id > id,
+            Self::FromTrimHorizon => true,
+            Self::AtLatest => shard.closed_at().is_none(),
+            Self::AtTrimHorizon => is_first_at(shard, Timestamp::EPOCH),
+            Self::AtTimestamp(time) => is_first_at(shard, time),
+            Self::FromTimestamp(time) => shard.reaches(time),
+        })
     }
 }

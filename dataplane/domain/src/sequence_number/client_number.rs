@@ -44,6 +44,7 @@ pub struct ClientSequenceNumber {
     shard_created_secs: u64,
     time_secs: Option<u64>,
     ordinal: u64,
+    step: u8,
 }
 
 impl ClientSequenceNumber {
@@ -86,6 +87,7 @@ impl ClientSequenceNumber {
         Some(SequenceNumber {
             shard_created_secs: self.shard_created_secs,
             ordinal: self.ordinal,
+            step: self.step,
             time_secs: self.time_secs?,
             shard,
         })
@@ -101,6 +103,7 @@ impl ClientSequenceNumber {
             shard_created_secs: field(1, 9),
             time_secs: None,
             ordinal: 0,
+            step: 0,
         }
     }
 
@@ -112,10 +115,11 @@ impl ClientSequenceNumber {
             shard_created_secs: number.hex_digits(37, 9),
             time_secs: Some(number.hex_digits(25, 9)),
             ordinal: number.hex_digits(9, 2),
+            step: 0,
         }
     }
 
-    /// Digits from the right: 1 version, 8 shard, 9 time, 2 unknown, 16 ordinal, 1 shard, 9 created.
+    /// Digits from the right: 1 version, 8 shard, 9 time, 2 step, 16 ordinal, 1 shard, 9 created.
     fn from_v2(number: U192) -> Self {
         let index = number.hex_digits(1, 8).cast_signed();
         Self {
@@ -129,6 +133,7 @@ impl ClientSequenceNumber {
             shard_created_secs: number.hex_digits(37, 9),
             time_secs: Some(number.hex_digits(9, 9)),
             ordinal: number.hex_digits(20, 16),
+            step: u8::try_from(number.hex_digits(18, 2)).expect("two digits"),
         }
     }
 

@@ -1,14 +1,17 @@
 //! Sequence numbers in AWS's layout (version 2): 47 hexadecimal digits, printed as 56 decimal digits.
 //!
 //! ```text
-//! 2 | shard created, secs (9) | shard, last digit (1) | ordinal (16) | 00 | time, secs (9) | shard (8) | 2
+//! 2 | shard created, secs (9) | shard, last digit (1) | ordinal (16) | step (2) | time, secs (9) | shard (8) | 2
 //! ```
 //!
 //! The shard's creation time comes before the ordinal, so numbers grow from parent to child shards. The ordinal comes
 //! before the time, so numbers grow within a shard even if the clock goes back. The ordinal counts the records of a
 //! shard (0, 1, 2, …) without gaps, so a reader can verify that no record is missing between two neighbours.
+//!
+//! The step of a record is 0. A continuation number has a greater one, so it lies between its record and the next.
 
 mod client_number;
+mod deleted_streams;
 mod u192;
 
 use std::cmp::Ordering;
@@ -16,6 +19,7 @@ use std::fmt;
 use std::str::FromStr;
 
 pub use client_number::{ClientSequenceNumber, ClientShard, SequenceNumberVersion};
+pub use deleted_streams::DeletedStreams;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 pub use u192::SequenceNumberText;
@@ -34,8 +38,23 @@ pub struct InvalidSequenceNumber;
 pub struct SequenceNumber {
     shard_created_secs: u64,
     ordinal: u64,
+    step: u8,
     time_secs: u64,
     shard: ShardId,
+}
+
+/// What a client's number means, given the record that has its ordinal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    /// It is the number of the record.
+    Same,
+    /// It is a continuation number of the record.
+    Continues,
+    /// Its time is later. It is a continuation number with the time of its event, as earlier releases issued them, if it
+    /// [can precede](SequenceNumber::can_precede) the next record.
+    Later,
+    /// It is older than the record, so it was issued for another one: before a restore, or by another stream.
+    Foreign,
 }
 
 impl SequenceNumber {
@@ -45,6 +64,8 @@ impl SequenceNumber {
     const CREATED_SECS_END: u64 = 16_025_175_000;
     /// Nine hexadecimal digits.
     const TIME_SECS_MAX: u64 = 0xf_ffff_ffff;
+    /// How long after the arrival of a record a lagging replica may still have sent an event without it.
+    const LAG_SECS_MAX: u64 = 10;
 
     /// The `StartingSequenceNumber` of a shard, which is less than those of its records.
     pub fn starting(shard_created: Timestamp, shard: ShardId) -> Self {
@@ -52,6 +73,7 @@ impl SequenceNumber {
         Self {
             shard_created_secs: created,
             ordinal: 0,
+            step: 0,
             time_secs: created,
             shard,
         }
@@ -72,6 +94,7 @@ impl SequenceNumber {
         Self {
             shard_created_secs: created,
             ordinal: ordinal.min(Self::ORDINAL_MAX - 1),
+            step: 0,
             time_secs,
             shard,
         }
@@ -84,9 +107,39 @@ impl SequenceNumber {
         Self {
             shard_created_secs: created,
             ordinal: Self::ORDINAL_MAX,
+            step: 0,
             time_secs,
             shard,
         }
+    }
+
+    /// A continuation number for the position after this number: less than the number of the next record, and greater
+    /// than this one up to 255 times. No number fits between the `StartingSequenceNumber` and the first record.
+    #[must_use]
+    pub const fn continuation(mut self) -> Self {
+        if self.time_secs > self.shard_created_secs {
+            self.step = self.step.saturating_add(1);
+        }
+        self
+    }
+
+    pub const fn is_continuation(&self) -> bool {
+        self.step > 0
+    }
+
+    /// Compares this number with that of the record with the same ordinal.
+    pub fn relation_to(&self, record: &Self) -> Relation {
+        match self.time_secs.cmp(&record.time_secs) {
+            Ordering::Less => Relation::Foreign,
+            Ordering::Equal if self.step == 0 => Relation::Same,
+            Ordering::Equal => Relation::Continues,
+            Ordering::Greater => Relation::Later,
+        }
+    }
+
+    /// Whether this number can have been issued before a reader got the record `next`.
+    pub const fn can_precede(&self, next: &Self) -> bool {
+        self.time_secs <= next.time_secs + Self::LAG_SECS_MAX
     }
 
     /// When the shard was created, in seconds since the Unix epoch.
@@ -141,17 +194,18 @@ impl SequenceNumber {
                 | self.shard_created_secs << 20
                 | (shard & 0xf) << 16
                 | self.ordinal >> 48,
-            middle: self.ordinal << 16 | self.time_secs >> 28,
+            middle: self.ordinal << 16 | u64::from(self.step) << 8 | self.time_secs >> 28,
             low: self.time_secs << 36 | shard << 4 | 2,
         }
     }
 
     /// The fields in the order of the layout.
-    fn order(&self) -> (u64, u32, u64, u64, ShardId) {
+    fn order(&self) -> (u64, u32, u64, u8, u64, ShardId) {
         (
             self.shard_created_secs,
             self.shard.index() & 0xf,
             self.ordinal,
+            self.step,
             self.time_secs,
             self.shard,
         )

@@ -100,6 +100,39 @@ fn numbers_without_a_known_layout_are_refused() {
     }
 }
 
+#[test]
+fn a_continuation_number_differs_from_its_record_in_the_step() {
+    let created = Timestamp::from_secs(0x54c0_c1ea);
+    let arrival = Timestamp::from_secs(0x54c0_c200);
+    let record = SequenceNumber::record(created, shard(0x12), 0x1234, arrival);
+    // 2 054c0c1ea 2 0000000000001234 01 054c0c200 00000012 2
+    assert_eq!(
+        record.continuation().to_string(),
+        "49547214852987035600592824332674387927099785733501616418"
+    );
+    let starting = SequenceNumber::starting(created, shard(0));
+    assert_eq!(starting.continuation(), starting);
+}
+
+#[test]
+fn a_number_that_is_older_than_its_record_is_foreign() {
+    let at = |ordinal, secs| {
+        let created = Timestamp::from_secs(100);
+        SequenceNumber::record(created, shard(0), ordinal, Timestamp::from_secs(secs))
+    };
+    for (given, relation) in [
+        (at(7, 200), Relation::Same),
+        (at(7, 200).continuation(), Relation::Continues),
+        (at(7, 201), Relation::Later),
+        (at(7, 199), Relation::Foreign),
+        (at(7, 199).continuation(), Relation::Foreign),
+    ] {
+        assert_eq!(given.relation_to(&at(7, 200)), relation, "{given:?}");
+    }
+    assert!(at(7, 310).can_precede(&at(8, 300)));
+    assert!(!at(7, 311).can_precede(&at(8, 300)));
+}
+
 fn any_number() -> impl Strategy<Value = SequenceNumber> {
     (
         0_u64..16_025_175_000,
@@ -130,6 +163,18 @@ proptest! {
     fn bytes_round_trip_and_keep_the_order(a in any_number(), b in any_number()) {
         prop_assert_eq!(SequenceNumber::from_bytes(a.to_bytes()), Ok(a));
         prop_assert_eq!(a.cmp(&b), a.to_bytes().cmp(&b.to_bytes()));
+    }
+
+    #[test]
+    fn continuation_numbers_lie_between_two_records(record in any_number(), events in 1..300) {
+        let created = Timestamp::from_secs(record.shard_created_secs());
+        let next = SequenceNumber::record(created, record.shard(), record.ordinal() + 1, created);
+        prop_assume!(next.ordinal() > record.ordinal());
+        let number = (0..events).fold(record, |number, _| number.continuation());
+        prop_assert!(record.to_bytes() < number.to_bytes() && number.to_bytes() < next.to_bytes());
+        prop_assert!(record < number && number < next);
+        prop_assert_eq!(number.text().as_str().parse(), Ok(number));
+        prop_assert_eq!(number.ordinal_after(), next.ordinal());
     }
 
     #[test]

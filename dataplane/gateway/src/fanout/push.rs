@@ -28,7 +28,7 @@ use tracing::{error, info};
 
 use super::Slot;
 use crate::fanout::rate_limit::RateLimit;
-use crate::request::records;
+use crate::request::{position, records};
 use crate::services::Services;
 
 /// The frames of one subscription.
@@ -56,7 +56,7 @@ pub(crate) struct Push {
     pub from: Resume,
     /// Chooses the replica to read from.
     pub selector: ReplicaSelector,
-    /// The continuation sequence number of events before the first record.
+    /// The sequence number that precedes `from`.
     pub started_at: SequenceNumber,
 }
 
@@ -182,12 +182,20 @@ impl PushState {
                 // A deleted stream or consumer explains the read error.
                 Err(event) => return self.deleted().unwrap_or(event),
             };
-            let has_event = !batch.is_empty() || batch.is_at_end_of_closed();
-            if has_event || Instant::now() >= due {
+            let push = &self.push;
+            if batch.is_at_end_of_closed() {
+                position::wait_for_end(&push.services, &push.stream, push.shard.id).await;
+                if let Some(event) = self.deleted() {
+                    return event;
+                }
+            }
+            if !batch.is_empty() || self.is_last(&batch) || Instant::now() >= due {
                 return Event::Records(batch);
             }
             self.next = batch.next;
-            let push = &self.push;
+            if batch.is_at_end_of_closed() {
+                continue;
+            }
             let shards = &push.services.shards;
             let seen = self.next.log_index;
             tokio::select! {
@@ -216,6 +224,13 @@ impl PushState {
             error!(shard = %push.shard.id, %failed, "cannot read records for a subscription");
             Event::Failed
         })
+    }
+
+    /// Whether the event of `batch` ends the shard and names its children.
+    fn is_last(&self, batch: &ReadBatch) -> bool {
+        let push = &self.push;
+        batch.is_at_end_of_closed()
+            && position::has_ended(&push.services.snapshot(), &push.stream, push.shard.id)
     }
 
     /// The final event if the stream was deleted or the consumer deregistered, even if a new one has the same name.
@@ -283,7 +298,7 @@ impl PushState {
         self.heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
         self.next = batch.next;
         self.continuation = self.continuation_after(batch, now);
-        let is_last = batch.is_at_end_of_closed();
+        let is_last = self.is_last(batch);
         if is_last {
             self.push.set_position(Lease::SHARD_END.to_owned());
         } else if !batch.is_empty() {
@@ -306,17 +321,19 @@ impl PushState {
         frame.freeze()
     }
 
-    /// The sequence number from which the client can continue. It is not lower than that of any record sent, and
-    /// contains the current time if there were no records, so that it also advances without records.
+    /// The sequence number from which the client can continue, with `AT_SEQUENCE_NUMBER` or `AFTER_SEQUENCE_NUMBER`. It
+    /// lies between the last record that was sent and the next, and also advances without records.
     fn continuation_after(&self, batch: &ReadBatch, now: Timestamp) -> SequenceNumber {
         let shard = &self.push.shard;
-        match batch.next.ordinal.checked_sub(1) {
-            Some(last) => {
+        let before = match batch.next.ordinal.checked_sub(1) {
+            Some(last) if last >= self.continuation.ordinal_after() => {
+                // Without an arrival, the read has passed expired records.
                 let arrival = batch.last_arrival().unwrap_or(now);
                 SequenceNumber::record(shard.created, shard.id, last, arrival)
             }
-            None => self.continuation,
-        }
+            _ => self.continuation,
+        };
+        before.continuation()
     }
 
     fn failure_frame(&mut self) -> Bytes {
@@ -329,10 +346,7 @@ impl PushState {
     fn child_shards(&self) -> Vec<anabranch_wire::shapes::ChildShard> {
         let push = &self.push;
         let snapshot = push.services.snapshot();
-        let newest = snapshot
-            .streams
-            .get(&push.stream.name)
-            .unwrap_or(&push.stream);
+        let newest = snapshot.still_serving(&push.stream).unwrap_or(&push.stream);
         records::child_shards(newest, push.shard.id)
     }
 

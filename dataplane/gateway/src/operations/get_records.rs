@@ -15,7 +15,7 @@ use bytes::Bytes;
 use tracing::error;
 
 use crate::request::records::Rendered;
-use crate::request::{authorize, position, put, records, shard_iterators};
+use crate::request::{authorize, checkpoint, position, put, records, shard_iterators};
 use crate::services::Services;
 
 /// The maximum data in a response, even if a higher limit is configured, because responses are held in memory.
@@ -32,6 +32,9 @@ pub(crate) async fn execute(
     input: GetRecordsInput,
 ) -> Result<Bytes, ApiError> {
     let iterator = shard_iterators::open(services, &input.shard_iterator)?;
+    if let Some(stream) = services.snapshot().streams.get(&iterator.stream) {
+        position::wait_for_shard(services, Arc::clone(stream), iterator.shard).await;
+    }
     let (stream, shard) = find(services, &iterator)?;
     authorize::check_stream(services, caller, Action::GetRecords, &stream)?;
     let now = services.now();
@@ -42,13 +45,16 @@ pub(crate) async fn execute(
         bytes_max: bytes_max(request_limits.get_records_bytes),
         horizon: retention::trim_horizon(now, stream.retention_hours),
     };
-    let from = position::read_from(iterator.position);
+    let from = checkpoint::start_of(services, (&stream, &shard), &iterator).await?;
     let read = services
         .shards
         .read(&stream, &shard, from, limits, Reader::Polling);
     let batch = read
         .await
         .map_err(|refused| refuse(services, &stream, &shard, &refused))?;
+    if batch.is_at_end_of_closed() {
+        position::wait_for_end(services, &stream, shard.id).await;
+    }
     // Read the catalog again: a reshard may have set the creation time of a child shard, or closed the shard and added
     // its children. The catalog contains these changes before the log contains records that depend on them.
     let (stream, shard) = find(services, &iterator)?;
@@ -153,7 +159,8 @@ fn create_output(
         log_index: batch.next.log_index,
         ordinal: batch.next.ordinal,
     };
-    let (next_shard_iterator, child_shards) = if batch.is_at_end_of_closed() {
+    let is_last = batch.is_at_end_of_closed() && shard.status.is_closed();
+    let (next_shard_iterator, child_shards) = if is_last {
         (None, Some(records::child_shards(stream, shard.id)))
     } else {
         let next = shard_iterators::seal(services, stream, shard, next);

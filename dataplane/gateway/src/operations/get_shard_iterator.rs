@@ -9,7 +9,7 @@ use anabranch_wire::{Action, ApiError, ErrorKind};
 
 use crate::request::addressing::StreamAddress;
 use crate::request::position::{PositionContext, RequestedPosition, Start};
-use crate::request::{addressing, errors, position, put, shard_iterators};
+use crate::request::{addressing, checkpoint, errors, position, put, shard_iterators};
 use crate::services::Services;
 
 pub(crate) async fn execute(
@@ -55,9 +55,11 @@ pub(crate) async fn execute(
         ReadError::Throttled => put::throttled(account, &stream, shard.id),
         failed => read_error(failed),
     })?;
-    put::refuse_dry_run(Action::GetShardIterator, input.dry_run)?;
     let position = match start {
         Start::At(position) => position,
+        Start::Number { number, is_after } => {
+            Position::Ordinal(checkpoint::ordinal_of(services, context, number, is_after).await?)
+        }
         Start::Latest => {
             let high_watermark = services.shards.high_watermark(&stream, &shard).await;
             let high_watermark = high_watermark.map_err(read_error)?;
@@ -67,6 +69,7 @@ pub(crate) async fn execute(
             }
         }
     };
+    put::refuse_dry_run(Action::GetShardIterator, input.dry_run)?;
     Ok(GetShardIteratorOutput {
         shard_iterator: Some(shard_iterators::seal(services, &stream, &shard, position)),
     })

@@ -5,8 +5,7 @@
 use std::sync::Arc;
 
 use anabranch_domain::catalog::ConsumerStatus;
-use anabranch_domain::iterator::Position;
-use anabranch_domain::{SequenceNumber, retention};
+use anabranch_domain::retention;
 use anabranch_shard_api::{ReadError, ReadFrom, ReplicaSelector};
 use anabranch_wire::shapes::SubscribeToShardInput;
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
@@ -14,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::fanout::{EventStream, Push, SubscriptionKey, TooManySubscriptions};
 use crate::request::position::{PositionContext, RequestedPosition, Start};
-use crate::request::{addressing, position, put};
+use crate::request::{addressing, checkpoint, position, put};
 use crate::services::Services;
 
 /// Opens the subscription and returns its event stream.
@@ -54,11 +53,14 @@ pub(crate) async fn execute(
         now,
     };
     let start = position::parse(requested, context)?;
-    put::refuse_dry_run(Action::SubscribeToShard, input.dry_run)?;
     let from = match start {
         Start::At(position) => position::read_from(position),
+        Start::Number { number, is_after } => {
+            ReadFrom::Ordinal(checkpoint::ordinal_of(services, context, number, is_after).await?)
+        }
         Start::Latest => ReadFrom::Latest,
     };
+    put::refuse_dry_run(Action::SubscribeToShard, input.dry_run)?;
     let horizon = retention::trim_horizon(now, stream.retention_hours);
     let read_error = |failed: ReadError| {
         let shard = (&*stream, &*shard);
@@ -67,6 +69,10 @@ pub(crate) async fn execute(
     };
     let located = services.shards.locate(&stream, &shard, from, horizon).await;
     let resume = located.map_err(read_error)?;
+    let started_at = match start {
+        Start::Number { number, .. } if number.ordinal_after() == resume.ordinal => number,
+        _ => checkpoint::number_before(services, (&stream, &shard), resume.ordinal).await,
+    };
     let key = SubscriptionKey {
         consumer_arn: input.consumer_arn,
         shard: shard.uid,
@@ -76,7 +82,7 @@ pub(crate) async fn execute(
         .open(key, now)
         .map_err(too_many_subscriptions)?;
     let push = Push {
-        started_at: started_at(start, resume.ordinal, &shard),
+        started_at,
         selector: ReplicaSelector::for_consumer(
             &stream,
             consumer,
@@ -93,19 +99,6 @@ pub(crate) async fn execute(
         from: resume,
     };
     Ok(push.into_stream())
-}
-
-/// The continuation sequence number before the first record: the requested position, or the start of the shard.
-fn started_at(
-    start: Start,
-    next_ordinal: u64,
-    shard: &anabranch_domain::catalog::Shard,
-) -> SequenceNumber {
-    match (start, next_ordinal.checked_sub(1)) {
-        (Start::At(Position::AfterSequence(number)), _) => number,
-        (_, Some(last)) => SequenceNumber::record(shard.created, shard.id, last, shard.created),
-        (_, None) => shard.starting_sequence_number(),
-    }
 }
 
 /// SDKs retry this error, and another subscription may have ended by then.

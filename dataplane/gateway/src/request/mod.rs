@@ -5,6 +5,7 @@ pub(crate) mod authorize;
 pub(crate) mod call_limits;
 pub(crate) mod call_rates;
 pub(crate) mod change;
+pub(crate) mod checkpoint;
 pub(crate) mod errors;
 pub(crate) mod next_token;
 pub(crate) mod parse;

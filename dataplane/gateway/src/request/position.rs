@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
+use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream};
 use anabranch_domain::iterator::Position;
 use anabranch_domain::sequence_number::{ClientSequenceNumber, SequenceNumberVersion};
-use anabranch_domain::{ShardId, Timestamp};
+use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{ReadError, ReadFrom, Resume};
 use anabranch_wire::{ApiError, ErrorKind};
 use tokio::time::{Instant, timeout_at};
 use tracing::error;
 
+use crate::request::change;
 use crate::request::errors::invalid_argument;
 use crate::services::Services;
 
@@ -41,6 +42,11 @@ pub(crate) struct PositionContext<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Start {
     At(Position),
+    /// At or after a sequence number, which the caller must verify with the shard.
+    Number {
+        number: SequenceNumber,
+        is_after: bool,
+    },
     /// After the newest record, which the caller must look up in the shard.
     Latest,
 }
@@ -87,11 +93,8 @@ fn parse_number(kind: &str, text: &str, context: PositionContext<'_>) -> Result<
     let number = given
         .number()
         .ok_or_else(|| invalid_number(text, context, ""))?;
-    Ok(Start::At(if kind == "AT_SEQUENCE_NUMBER" {
-        Position::AtSequence(number)
-    } else {
-        Position::AfterSequence(number)
-    }))
+    let is_after = kind != "AT_SEQUENCE_NUMBER";
+    Ok(Start::Number { number, is_after })
 }
 
 fn parse_timestamp(
@@ -124,7 +127,7 @@ fn wrong_combination(kind: &str, number: &str) -> ApiError {
     ))
 }
 
-fn invalid_number(text: &str, context: PositionContext<'_>, because: &str) -> ApiError {
+pub(super) fn invalid_number(text: &str, context: PositionContext<'_>, because: &str) -> ApiError {
     invalid_argument(format!(
         "StartingSequenceNumber {text} used in {} on shard {} in stream {} under account {} is invalid{because}.",
         context.action, context.shard.id, context.stream.name, context.account
@@ -138,13 +141,45 @@ pub(crate) fn read_from(position: Position) -> ReadFrom {
         Position::AfterSequence(number) => ReadFrom::Ordinal(number.ordinal_after()),
         Position::AtTimestamp(time) => ReadFrom::Timestamp(time),
         Position::TrimHorizon => ReadFrom::TrimHorizon,
-        Position::Latest { ordinal } => ReadFrom::Ordinal(ordinal),
+        Position::Ordinal(ordinal) => ReadFrom::Ordinal(ordinal),
         Position::Resume { log_index, ordinal } => ReadFrom::Resume(Resume { log_index, ordinal }),
     }
 }
 
-/// How long a read waits for a child shard that is still being created. The end of the parent shards already lists it,
-/// and the reshard completes within milliseconds.
+/// Whether the catalog shows the end of a shard, and so its children. The log of the shard closes a moment earlier.
+pub(crate) fn has_ended(snapshot: &Snapshot, stream: &Stream, shard: ShardId) -> bool {
+    let newest = snapshot.still_serving(stream);
+    let shard = newest.and_then(|stream| stream.shards.get(&shard));
+    shard.is_none_or(|shard| shard.status.is_closed())
+}
+
+/// Waits briefly until the catalog shows the end of a shard whose log is closed. A reader that got the end earlier
+/// would find no children.
+pub(crate) async fn wait_for_end(services: &Services, stream: &Stream, shard: ShardId) {
+    change::wait_until(services, |snapshot| has_ended(snapshot, stream, shard)).await;
+}
+
+/// Waits briefly for a child shard that another gateway may know already. Returns the newest state of the stream.
+pub(crate) async fn wait_for_shard(
+    services: &Services,
+    stream: Arc<Stream>,
+    shard: ShardId,
+) -> Arc<Stream> {
+    let is_single_server = services.catalog.opened_at().is_some();
+    if is_single_server || shard < stream.next_shard {
+        return stream;
+    }
+    let is_known = |snapshot: &Snapshot| {
+        let newest = snapshot.still_serving(&stream);
+        newest.is_none_or(|newest| shard < newest.next_shard)
+    };
+    change::wait_until(services, is_known).await;
+    let newest = services.snapshot().still_serving(&stream).cloned();
+    newest.unwrap_or(stream)
+}
+
+/// How long a read waits for a child shard that is still being created. Another gateway may list it already, and the
+/// reshard completes within milliseconds.
 const SHARD_CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Finds a shard to read, and its stream. Waits for a child shard that is still being created, because its creation
@@ -156,7 +191,10 @@ pub(crate) async fn find_created_shard(
     account: &str,
 ) -> Result<(Arc<Stream>, Arc<Shard>), ApiError> {
     let mut changes = services.catalog.subscribe();
-    let mut stream = stream;
+    let mut stream = match text.parse() {
+        Ok(shard) => wait_for_shard(services, stream, shard).await,
+        Err(_) => stream,
+    };
     let deadline = Instant::now() + SHARD_CREATION_TIMEOUT;
     loop {
         let shard = Arc::clone(find_shard(&stream, text, account)?);

@@ -63,7 +63,9 @@ impl CreateStream {
         self.check_settings(edit, now)?;
         self.check_quotas(edit)?;
         let mut stream = self.stream(edit.limits(), now);
-        for (id, shard) in self.shards(now)? {
+        let deleted = &edit.snapshot.deleted;
+        let created = deleted.unused_time(&self.name, now.minus(SHARD_HEAD_START));
+        for (id, shard) in self.shards(created)? {
             stream.next_shard = id.checked_add(1).expect("far fewer than 2^31 shards");
             edit.put_shard(&mut stream, shard);
         }
@@ -132,7 +134,12 @@ impl CreateStream {
             created: now,
             status: StreamStatus::Creating,
             mode: self.mode,
-            retention_hours: quota::RETENTION_HOURS_MIN,
+            // Only a pod of release 31664f8 trims an internal stream by its retention. It is replaced long before this one ends.
+            retention_hours: if self.name.is_internal() {
+                quota::RETENTION_HOURS_MAX
+            } else {
+                quota::RETENTION_HOURS_MIN
+            },
             encryption: None,
             shard_level_metrics: BTreeSet::new(),
             tags: self.tags.clone(),
@@ -158,7 +165,7 @@ impl CreateStream {
         }
     }
 
-    fn shards(&self, now: Timestamp) -> Result<Vec<(ShardId, Shard)>, ChangeError> {
+    fn shards(&self, created: Timestamp) -> Result<Vec<(ShardId, Shard)>, ChangeError> {
         let given = self.shard_uids.len();
         let count = u32::try_from(given).ok().and_then(NonZeroU32::new);
         let ranges = count
@@ -172,7 +179,7 @@ impl CreateStream {
             let shard = Shard {
                 id,
                 uid: *uid,
-                created: now.minus(SHARD_HEAD_START),
+                created,
                 opened_at: None,
                 range,
                 parent: None,

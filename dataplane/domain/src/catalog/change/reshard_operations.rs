@@ -243,6 +243,9 @@ fn replace_parents(
         .iter()
         .map(|id| member(stream, *id))
         .collect::<Result<Vec<_>, _>>()?;
+    // A shard does not close before it has opened, even if the clock goes back.
+    let openings = parents.iter().filter_map(|parent| parent.opened_at);
+    let closed_at = openings.fold(closed_at, Timestamp::max);
     let created = children_created(&parents, closed_at);
     for parent in parents {
         let ending = SequenceNumber::ending(parent.created, parent.id, closed_at);

@@ -1,0 +1,209 @@
+//! Verifies the positions that clients have stored, sequence numbers and iterators, against the records of the shard.
+//!
+//! After a restore from a backup, new records get the ordinals of lost ones. So an ordinal alone proves nothing, and a
+//! reader that starts there would skip records. Invariant: a position is honoured exactly or rejected.
+
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::iterator::ShardIterator;
+use anabranch_domain::sequence_number::Relation;
+use anabranch_domain::{HighWatermark, SequenceNumber, ShardPhase, Timestamp};
+use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader, Resume};
+use anabranch_wire::{ApiError, ErrorKind};
+use tokio::time::sleep;
+
+use super::position::{self, PositionContext};
+use crate::services::Services;
+
+/// A follower can serve a record a moment before the leader does.
+const APPLY_DELAY_MAX: Duration = Duration::from_millis(200);
+
+/// What a shard has at an ordinal.
+enum Found {
+    Record {
+        arrival: Timestamp,
+    },
+    /// There was a record, which has expired or cannot be read. A reader must be able to continue after it.
+    Lost,
+    End(HighWatermark),
+}
+
+/// A shard whose records are looked up.
+#[derive(Clone, Copy)]
+struct Lookup<'a> {
+    services: &'a Services,
+    stream: &'a Stream,
+    shard: &'a Shard,
+}
+
+impl Lookup<'_> {
+    async fn find(self, ordinal: u64) -> Result<Found, ApiError> {
+        let (stream, shard) = (self.stream, self.shard);
+        let limits = ReadLimits {
+            records_max: 1,
+            bytes_max: 1,
+            horizon: Timestamp::EPOCH,
+        };
+        let (shards, from) = (&self.services.shards, ReadFrom::Ordinal(ordinal));
+        let batch = match shards
+            .read(stream, shard, from, limits, Reader::Search)
+            .await
+        {
+            Ok(batch) => batch,
+            Err(failed) => {
+                return match shards.high_watermark(stream, shard).await {
+                    Ok(end) if ordinal < end.next_ordinal => Ok(Found::Lost),
+                    _ => Err(self.error(&failed)),
+                };
+            }
+        };
+        if ordinal < batch.high_watermark.next_ordinal {
+            let first = batch.records().next().and_then(Result::ok);
+            return Ok(match first.filter(|record| record.ordinal == ordinal) {
+                Some(record) => Found::Record {
+                    arrival: record.arrival,
+                },
+                None => Found::Lost,
+            });
+        }
+        if batch.may_be_behind && !batch.is_at_end_of_closed() {
+            let unknown = "no replica can confirm the end of the shard".to_owned();
+            return Err(self.error(&ReadError::Unavailable(unknown)));
+        }
+        Ok(Found::End(batch.high_watermark))
+    }
+
+    fn error(self, failed: &ReadError) -> ApiError {
+        let shard = (self.stream, self.shard);
+        position::read_error(self.services, shard, failed, "cannot verify a position")
+    }
+
+    fn number(self, ordinal: u64, arrival: Timestamp) -> SequenceNumber {
+        SequenceNumber::record(self.shard.created, self.shard.id, ordinal, arrival)
+    }
+
+    /// The ordinal at which a reader starts. `None` if the shard has not issued `number`.
+    async fn resolve(
+        self,
+        number: SequenceNumber,
+        is_after: bool,
+    ) -> Result<Option<u64>, ApiError> {
+        if number == self.shard.starting_sequence_number() {
+            return Ok(Some(0));
+        }
+        let (ordinal, next) = (number.ordinal(), number.ordinal() + 1);
+        let arrival = match self.find(ordinal).await? {
+            Found::Record { arrival } => arrival,
+            Found::Lost if is_after || number.is_continuation() => return Ok(Some(next)),
+            Found::Lost => return Ok(Some(ordinal)),
+            Found::End(end) => {
+                let is_ending = match self.shard.ending_sequence_number() {
+                    Some(ending) => number == ending,
+                    // The catalog of another gateway can be ahead.
+                    None => {
+                        ordinal == SequenceNumber::ORDINAL_MAX && end.phase == ShardPhase::Closed
+                    }
+                };
+                return Ok(is_ending.then_some(end.next_ordinal));
+            }
+        };
+        Ok(match number.relation_to(&self.number(ordinal, arrival)) {
+            Relation::Same if !is_after => Some(ordinal),
+            Relation::Same | Relation::Continues => Some(next),
+            Relation::Later => match self.find(next).await? {
+                Found::Record { arrival } if !number.can_precede(&self.number(next, arrival)) => {
+                    None
+                }
+                _ => Some(next),
+            },
+            Relation::Foreign => None,
+        })
+    }
+}
+
+/// The ordinal of the first record at or after `number`. Rejects a number that the shard has not issued.
+pub(crate) async fn ordinal_of(
+    services: &Services,
+    context: PositionContext<'_>,
+    number: SequenceNumber,
+    is_after: bool,
+) -> Result<u64, ApiError> {
+    let (stream, shard) = (context.stream, context.shard);
+    let lookup = Lookup {
+        services,
+        stream,
+        shard,
+    };
+    let mut ordinal = lookup.resolve(number, is_after).await?;
+    if ordinal.is_none() && shard.replicas.len() > 1 {
+        sleep(APPLY_DELAY_MAX).await;
+        ordinal = lookup.resolve(number, is_after).await?;
+    }
+    ordinal.ok_or_else(|| {
+        let because = " because the shard has no such record. If the stream was restored from a backup, start at \
+                       the time of the backup with AT_TIMESTAMP";
+        position::invalid_number(number.text().as_str(), context, because)
+    })
+}
+
+/// The number of the record before `ordinal`, or the start of the shard.
+pub(crate) async fn number_before(
+    services: &Services,
+    (stream, shard): (&Stream, &Shard),
+    ordinal: u64,
+) -> SequenceNumber {
+    let Some(last) = ordinal.checked_sub(1) else {
+        return shard.starting_sequence_number();
+    };
+    let lookup = Lookup {
+        services,
+        stream,
+        shard,
+    };
+    match lookup.find(last).await {
+        Ok(Found::Record { arrival }) => lookup.number(last, arrival),
+        // A later time denotes the same position.
+        _ => lookup.number(last, services.now()),
+    }
+}
+
+/// Where a read with `iterator` starts. Rejects an iterator from before a restore if its last record is lost.
+pub(crate) async fn start_of(
+    services: &Services,
+    (stream, shard): (&Stream, &Shard),
+    iterator: &ShardIterator,
+) -> Result<ReadFrom, ApiError> {
+    let from = position::read_from(iterator.position);
+    let (ReadFrom::Ordinal(ordinal) | ReadFrom::Resume(Resume { ordinal, .. })) = from else {
+        return Ok(from);
+    };
+    let opened_at = services.catalog.opened_at();
+    if opened_at.is_none_or(|opened_at| iterator.issued_at > opened_at) {
+        return Ok(from);
+    }
+    let lookup = Lookup {
+        services,
+        stream,
+        shard,
+    };
+    let is_lost = match ordinal.checked_sub(1) {
+        None => false,
+        Some(last) => match lookup.find(last).await? {
+            // An arrival in the future comes from a wrong clock, and proves nothing.
+            Found::Record { arrival } => iterator.issued_at < arrival && arrival <= services.now(),
+            Found::Lost => false,
+            Found::End(_) => true,
+        },
+    };
+    if is_lost {
+        // Clients answer this error with a new iterator for their checkpoint, which is verified as well.
+        return Err(ApiError::new(
+            ErrorKind::ExpiredIteratorException,
+            "Iterator expired. The shard no longer has the records before it. The stream may have been restored \
+             from a backup.",
+        ));
+    }
+    // The log index of the iterator can be that of a lost entry.
+    Ok(ReadFrom::Ordinal(ordinal))
+}

@@ -53,6 +53,54 @@ const READ_BACKOFF: Duration = Duration::from_millis(20);
 const LAG_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl RemoteShards {
+    /// Sends an append to the shard's leader.
+    async fn send_append(&self, shard: &Shard, request: &pb::AppendRequest) -> AppendResult {
+        let time_limit = if shard.replicas.len() > 1 {
+            REPLICATED_TIMEOUT
+        } else {
+            APPEND_TIMEOUT
+        };
+        for _ in 0..REDIRECTS_MAX {
+            let Some(pod) = self.leader_of(shard) else {
+                return unavailable("the shard is not assigned to pods yet");
+            };
+            let appends = match self.connection(&pod) {
+                Ok(connection) => connection.appends,
+                Err(no_address) => {
+                    // The pod may be down for long while another replica leads.
+                    self.note_leader(shard, &pod, None);
+                    return unavailable(no_address.message());
+                }
+            };
+            // Clones pointers only. The record data is shared.
+            let response = timeout(time_limit, appends.append(request, time_limit)).await;
+            let result = match response {
+                Ok(Ok(response)) => {
+                    if response.needs_next_replica() {
+                        self.note_leader(shard, &pod, None);
+                    }
+                    append_result(response, request.records.len())
+                }
+                Ok(Err(status)) => {
+                    self.note_leader(shard, &pod, None);
+                    return outcome_unknown(describe(&status));
+                }
+                Err(_) => {
+                    self.note_leader(shard, &pod, None);
+                    return outcome_unknown(format!("no response within {time_limit:?}"));
+                }
+            };
+            let Some(Err(AppendError::NotLeader { leader })) = &result.outcome else {
+                return result;
+            };
+            self.note_leader(shard, &pod, leader.clone());
+            if leader.is_none() {
+                break;
+            }
+        }
+        unavailable("the shard has no leader yet")
+    }
+
     /// Reads from the shard's leader. If there is none, reads from any replica and marks the batch as possibly behind.
     async fn read_from_leader(
         &self,
@@ -228,8 +276,7 @@ impl ShardClient for RemoteShards {
         append: Append,
         attempt: Attempt,
     ) -> AppendResult {
-        let count = append.records.len();
-        let request = pb::AppendRequest {
+        let mut request = pb::AppendRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             token: append.token.map(messages::token_to).unwrap_or_default(),
             records: append
@@ -243,51 +290,22 @@ impl ShardClient for RemoteShards {
                 .map(|id| id.as_str().to_owned())
                 .unwrap_or_default(),
             is_admitted: attempt == Attempt::Repeated,
+            is_all_or_nothing: true,
         };
-        let time_limit = if shard.replicas.len() > 1 {
-            REPLICATED_TIMEOUT
-        } else {
-            APPEND_TIMEOUT
-        };
-        for _ in 0..REDIRECTS_MAX {
-            let Some(pod) = self.leader_of(shard) else {
-                return unavailable("the shard is not assigned to pods yet");
-            };
-            let appends = match self.connection(&pod) {
-                Ok(connection) => connection.appends,
-                Err(no_address) => {
-                    // The pod may be down for long while another replica leads.
-                    self.note_leader(shard, &pod, None);
-                    return unavailable(no_address.message());
-                }
-            };
-            // Clones pointers only. The record data is shared.
-            let response = timeout(time_limit, appends.append(&request, time_limit)).await;
-            let result = match response {
-                Ok(Ok(response)) => {
-                    if response.needs_next_replica() {
-                        self.note_leader(shard, &pod, None);
-                    }
-                    append_result(response, count)
-                }
-                Ok(Err(status)) => {
-                    self.note_leader(shard, &pod, None);
-                    return outcome_unknown(describe(&status));
-                }
-                Err(_) => {
-                    self.note_leader(shard, &pod, None);
-                    return outcome_unknown(format!("no response within {time_limit:?}"));
-                }
-            };
-            let Some(Err(AppendError::NotLeader { leader })) = &result.outcome else {
-                return result;
-            };
-            self.note_leader(shard, &pod, leader.clone());
-            if leader.is_none() {
-                break;
-            }
+        let first = self.send_append(shard, &request).await;
+        if first.outcome.is_some() || first.throttled.len() == request.records.len() {
+            return first;
         }
-        unavailable("the shard has no leader yet")
+        let mut indexes = 0..;
+        let is_admitted = |index| first.throttled.binary_search(&index).is_err();
+        request
+            .records
+            .retain(|_| indexes.next().is_some_and(is_admitted));
+        request.is_admitted = true;
+        AppendResult {
+            outcome: self.send_append(shard, &request).await.outcome,
+            throttled: first.throttled,
+        }
     }
 
     async fn read(

@@ -110,7 +110,7 @@ pub(crate) fn append_result(response: pb::AppendResponse, count: usize) -> Appen
         Some(append_response::Outcome::Refused(refused)) => {
             Some(Err(messages::append_error_from(refused)))
         }
-        None if all_throttled => None,
+        None if !throttled.is_empty() => None,
         None => Some(Err(AppendError::OutcomeUnknown(
             "the pod's response has no outcome".to_owned(),
         ))),

@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering;
 use anabranch_domain::{HighWatermark, Record, ShardPhase, ShardUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_shard_api::{
-    Append, AppendResult, Attempt, Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader,
-    Resume, ShardRef, Unread,
+    Append, AppendError, AppendResult, Appended, Attempt, Freshness, ReadBatch, ReadError,
+    ReadFrom, ReadLimits, Reader, Resume, Retry, ShardRef, Unread,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -49,16 +49,27 @@ impl ServedShards {
         mut append: Append,
         attempt: Attempt,
     ) -> AppendResult {
-        let throttled = match attempt {
-            Attempt::First => self.throttle(shard_ref, &mut append.records),
-            Attempt::Repeated => Vec::new(),
-        };
+        let throttled = self.throttle(shard_ref, &mut append.records, attempt);
         if append.records.is_empty() {
             return AppendResult {
                 throttled,
                 outcome: None,
             };
         }
+        let outcome = self.append_admitted(shard_ref, append, attempt).await;
+        AppendResult {
+            throttled,
+            outcome: Some(outcome),
+        }
+    }
+
+    /// Appends the records that [`Self::throttle`] has left.
+    pub(crate) async fn append_admitted(
+        &self,
+        shard_ref: ShardRef<'_>,
+        append: Append,
+        attempt: Attempt,
+    ) -> Result<Appended, AppendError> {
         let bytes: usize = append.records.iter().map(Record::counted_len).sum();
         let (bytes, records) = (bytes as u64, append.records.len() as u64);
         let outcome = self.handle(shard_ref).append(append).await;
@@ -69,26 +80,44 @@ impl ServedShards {
             counters.incoming_bytes.inc_by(bytes);
             counters.incoming_records.inc_by(records);
         }
-        AppendResult {
-            throttled,
-            outcome: Some(outcome),
+        // The gateway sends these records again, and they must count only once.
+        let is_postponed = |error: &AppendError| error.retry() == Retry::Later;
+        if attempt == Attempt::First && outcome.as_ref().is_err_and(is_postponed) {
+            let limiters = self.throttles.of(shard_ref.uid, self.clock.now());
+            limiters.lock().write.give_back(records, bytes);
         }
+        outcome
     }
 
-    /// Removes the records that exceed the shard's write limit, and returns their indexes.
-    fn throttle(&self, shard_ref: ShardRef<'_>, records: &mut Vec<Record>) -> Vec<usize> {
+    /// Removes the records that exceed the shard's write limit, and the later ones with their partition keys. Returns
+    /// their indexes.
+    pub(crate) fn throttle(
+        &self,
+        shard_ref: ShardRef<'_>,
+        records: &mut Vec<Record>,
+        attempt: Attempt,
+    ) -> Vec<usize> {
+        // Puts for the children of a closed shard come here again and again until the reshard is complete.
+        let end = self.handle(shard_ref).journal().high_watermark();
+        if attempt == Attempt::Repeated || end.is_some_and(|end| end.phase == ShardPhase::Closed) {
+            return Vec::new();
+        }
         let now = self.clock.now();
         self.sketches
             .offer(shard_ref.uid, shard_ref.range, records, now);
         let limiters = self.throttles.of(shard_ref.uid, now);
         let mut refused_bytes = 0;
         let mut throttled = Vec::new();
+        let mut throttled_keys = HashSet::new();
         let mut index = 0;
         let mut limiters = limiters.lock();
         records.retain(|record| {
             let bytes = record.counted_len() as u64;
-            let is_admitted = limiters.write.take(now, bytes).is_ok();
+            let key = record.partition_key.as_ref();
+            let is_admitted = !key.is_some_and(|key| throttled_keys.contains(key))
+                && limiters.write.take(now, bytes).is_ok();
             if !is_admitted {
+                throttled_keys.extend(key.cloned());
                 refused_bytes += bytes;
                 throttled.push(index);
             }
@@ -130,7 +159,11 @@ impl ServedShards {
                 return Err(ReadError::Throttled);
             }
         }
-        let batch = handle.read(from, limits).await?;
+        let start = handle.locate(from, limits.horizon).await?;
+        let mut batch = handle.read(ReadFrom::Resume(start), limits).await?;
+        if reader == Reader::Polling {
+            batch = self.registry.unless_withheld(shard_ref.uid, start, batch);
+        }
         if freshness == Freshness::Current && batch.is_at_end() && !batch.is_at_end_of_closed() {
             let confirmed = handle.confirm_current().await;
             if confirmed.is_err() && reader == Reader::Polling {

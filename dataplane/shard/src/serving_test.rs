@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{
@@ -383,6 +384,92 @@ async fn the_pod_enforces_the_shard_limits() {
     assert_eq!(result.throttled, [0]);
     assert!(result.outcome.is_none());
     assert_eq!(cluster.read(&shard).await.expect("read"), ["a", "b"]);
+}
+
+fn keyed(records: &[(&'static str, &str)], token: u128) -> Append {
+    let records = records.iter().map(|(key, text)| Record {
+        partition_key: Some(ByteString::from_static(key)),
+        explicit_hash_key: None,
+        data: Bytes::copy_from_slice(text.as_bytes()),
+    });
+    Append {
+        records: records.collect(),
+        token: Some(AppendToken::from_bits(token)),
+        encryption_key: None,
+    }
+}
+
+#[tokio::test]
+async fn a_throttled_record_takes_the_later_ones_of_its_key_with_it() {
+    let mut limits = Limits::unlimited();
+    limits.shard.write_bytes_per_sec = Some(20);
+    let cluster = cluster(limits).await;
+    let shard = cluster.shard(0);
+    cluster.create(&shard).await;
+    let large = "x".repeat(19);
+    let append = keyed(&[("a", "1"), ("a", &large), ("b", "2"), ("a", "3")], 1);
+    let result = cluster
+        .shards
+        .append(&cluster.stream, &shard, append, Attempt::First);
+    assert_eq!(result.await.throttled, [1, 3]);
+    assert_eq!(cluster.read(&shard).await.expect("read"), ["1", "2"]);
+}
+
+#[tokio::test]
+async fn a_retry_after_a_lost_response_acknowledges_no_throttled_record() {
+    let mut limits = Limits::unlimited();
+    limits.shard.write_records_per_sec = Some(2);
+    let cluster = cluster(limits).await;
+    let shard = cluster.shard(0);
+    cluster.create(&shard).await;
+    let append = || keyed(&[("a", "1"), ("b", "2"), ("c", "3")], 1);
+    let (shards, stream) = (&cluster.shards, &cluster.stream);
+    {
+        // The gateway stops waiting when the pod has the request, and never sees a response.
+        let mut lost = shards.append(stream, &shard, append(), Attempt::First);
+        let is_throttled = || {
+            let families = cluster.registries[0].gather();
+            let mut families = families.iter();
+            families.any(|it| {
+                let mut counters = it
+                    .get_metric()
+                    .iter()
+                    .map(|it| it.get_counter().get_value());
+                it.name() == "anabranch_shard_write_throttled_bytes_total"
+                    && counters.any(|it| it > 0.0)
+            })
+        };
+        while !is_throttled() {
+            let polled = std::future::poll_fn(|cx| Poll::Ready(lost.as_mut().poll(cx)));
+            assert!(polled.await.is_pending());
+            tokio::task::yield_now().await;
+        }
+    }
+    let retry = shards.append(stream, &shard, append(), Attempt::Repeated);
+    assert_eq!(appended(retry.await).first_ordinal, 0);
+    assert_eq!(cluster.read(&shard).await.expect("read"), ["1", "2", "3"]);
+}
+
+#[tokio::test]
+async fn a_closed_shard_throttles_no_put_that_waits_for_its_children() {
+    let mut limits = Limits::unlimited();
+    limits.shard.write_records_per_sec = Some(2);
+    let cluster = cluster(limits).await;
+    let shard = cluster.shard(0);
+    cluster.create(&shard).await;
+    appended(cluster.append(&shard, &["a", "b"], 1).await);
+    let target = ShardTarget::of(&cluster.stream, &shard);
+    let children = [ShardId::new(2).expect("small")];
+    cluster
+        .logs
+        .close(target, 1, &children)
+        .await
+        .expect("closed");
+    let result = cluster.append(&shard, &["c"], 2).await;
+    assert!(
+        matches!(result.outcome, Some(Err(AppendError::Closed { .. }))),
+        "{result:?}"
+    );
 }
 
 #[tokio::test]

@@ -33,6 +33,15 @@ impl WriteThrottle {
         }
         Ok(())
     }
+
+    /// Uncounts admitted records that were not written and will be sent again.
+    pub fn give_back(&mut self, records: u64, bytes: u64) {
+        for (bucket, amount) in [(&mut self.records, records), (&mut self.bytes, bytes)] {
+            if let Some(bucket) = bucket {
+                bucket.give_back(amount);
+            }
+        }
+    }
 }
 
 /// A shard's limits for `GetRecords` and `GetShardIterator`, shared by all readers.

@@ -1,4 +1,5 @@
-//! `PutRecords`: writes up to 500 records. Each record succeeds or fails separately.
+//! `PutRecords`: writes up to 500 records. Each record succeeds or fails separately, but once one fails, the later
+//! records of its partition key fail too.
 //!
 //! Source: <https://docs.aws.amazon.com/kinesis/latest/APIReference/API_PutRecords.html>
 

@@ -3,7 +3,10 @@
 //! Retries until the time limit of the put. If a shard is closed, the next attempt goes to its child shards, as soon as
 //! the catalog contains them. Invariant: a record is appended at most once. If the result of an attempt is unknown, the
 //! retry sends the same token, and the shard returns the sequence numbers of the first attempt.
+//!
+//! Invariant: once a record fails, the later records of its partition key in the same put fail too.
 
+mod key_order;
 mod put_tracker;
 
 use std::collections::BTreeMap;
@@ -39,17 +42,23 @@ pub(crate) async fn put(
     records: Vec<KeyedRecord>,
 ) -> Result<Vec<Outcome>, DeletedDuringPut> {
     let deadline = Instant::now() + services.put_time_limit;
-    let mut tracker = PutTracker::new(records, encryption_key);
+    let predecessors = key_order::predecessors(stream, &records);
+    let mut tracker = PutTracker::new(records, predecessors, encryption_key);
     let mut unclear = Vec::new();
     let mut stream = Arc::clone(stream);
     let mut pause = RETRY_PAUSE_MIN;
     loop {
         // Subscribe before the attempt, so that a catalog change during the attempt ends the pause.
         let mut changes = services.catalog.subscribe();
+        let decided = tracker.decided();
         unclear = attempt(services, &stream, &mut tracker, unclear).await;
         let is_done = tracker.is_done() && unclear.is_empty();
         if is_done || Instant::now() >= deadline {
             return Ok(tracker.finish());
+        }
+        if tracker.has_waiting() && tracker.decided() > decided {
+            // The predecessors of waiting records may have their outcomes now.
+            continue;
         }
         let again_at = (Instant::now() + pause).min(deadline);
         // After a catalog change or the pause, the next attempt uses the newest catalog.
@@ -115,9 +124,13 @@ async fn attempt(
 fn group(services: &Services, stream: &Stream, tracker: &mut PutTracker) -> Vec<Group> {
     let mut by_shard: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
     for place in tracker.take_pending() {
-        match stream.open_shards.shard_of(tracker.record(place).hash_key) {
-            Some(shard) => by_shard.entry(shard).or_default().push(place),
-            None => tracker.put_back([place]),
+        let Some(shard) = stream.open_shards.shard_of(tracker.record(place).hash_key) else {
+            tracker.put_back([place]);
+            continue;
+        };
+        let earlier = by_shard.get(&shard).map_or(&[][..], Vec::as_slice);
+        if tracker.take_turn(place, earlier) {
+            by_shard.entry(shard).or_default().push(place);
         }
     }
     let groups = by_shard.into_iter().filter_map(|(id, places)| {

@@ -37,22 +37,62 @@ pub(crate) struct PutTracker {
     /// Encrypts the records at rest. `None` if the stream is not encrypted.
     encryption_key: Option<Arc<RecordKey>>,
     outcomes: Vec<Option<Outcome>>,
+    /// The number of records with an outcome.
+    decided: usize,
     pending: Vec<usize>,
+    /// For each record, the earlier one that must be stored first. Empty if no record has one.
+    predecessors: Vec<Option<usize>>,
+    /// Whether a pending record was held back for its predecessor.
+    has_waiting: bool,
 }
 
 impl PutTracker {
-    pub(crate) fn new(records: Vec<KeyedRecord>, encryption_key: Option<Arc<RecordKey>>) -> Self {
+    pub(crate) fn new(
+        records: Vec<KeyedRecord>,
+        predecessors: Vec<Option<usize>>,
+        encryption_key: Option<Arc<RecordKey>>,
+    ) -> Self {
         Self {
             encryption_key,
             outcomes: vec![None; records.len()],
+            decided: 0,
             pending: (0..records.len()).collect(),
+            predecessors,
+            has_waiting: false,
             records,
         }
     }
 
     /// Takes the pending records, as indices into the request. The caller must set the outcome of each or put it back.
     pub(crate) fn take_pending(&mut self) -> Vec<usize> {
+        self.has_waiting = false;
         std::mem::take(&mut self.pending)
+    }
+
+    /// Whether a taken record may follow the records `earlier` in one append. If not, it fails like its predecessor, or
+    /// is pending again until that has an outcome.
+    pub(crate) fn take_turn(&mut self, place: usize, earlier: &[usize]) -> bool {
+        let Some(&Some(predecessor)) = self.predecessors.get(place) else {
+            return true;
+        };
+        match self.outcomes[predecessor].clone() {
+            Some(Outcome::Stored { .. }) => return true,
+            None if earlier.binary_search(&predecessor).is_ok() => return true,
+            Some(failure) => self.set_outcome(place, failure),
+            None => {
+                self.has_waiting = true;
+                self.put_back([place]);
+            }
+        }
+        false
+    }
+
+    pub(crate) fn has_waiting(&self) -> bool {
+        self.has_waiting
+    }
+
+    pub(crate) fn decided(&self) -> usize {
+        self.decided
     }
 
     pub(crate) fn encryption_key(&self) -> Option<Arc<RecordKey>> {
@@ -66,6 +106,7 @@ impl PutTracker {
     pub(crate) fn set_outcome(&mut self, place: usize, outcome: Outcome) {
         let former = self.outcomes[place].replace(outcome);
         assert!(former.is_none(), "a record has only one outcome");
+        self.decided += 1;
     }
 
     /// Marks records as pending again.
@@ -117,7 +158,7 @@ mod tests {
 
     #[test]
     fn outcomes_are_in_the_order_of_the_request() {
-        let mut tracker = PutTracker::new(records(3), None);
+        let mut tracker = PutTracker::new(records(3), Vec::new(), None);
         assert_eq!(tracker.take_pending(), [0, 1, 2]);
         tracker.set_outcome(1, throttled());
         tracker.put_back([2, 0]);
@@ -132,8 +173,24 @@ mod tests {
     }
 
     #[test]
+    fn a_record_waits_for_its_predecessor_in_another_shard_and_fails_with_it() {
+        let predecessors = vec![None, Some(0), Some(1), Some(2)];
+        let mut tracker = PutTracker::new(records(4), predecessors, None);
+        tracker.take_pending();
+        assert!(tracker.take_turn(0, &[]) && tracker.take_turn(1, &[0]));
+        assert!(!tracker.take_turn(2, &[]) && !tracker.take_turn(3, &[0, 1]));
+        assert!(tracker.has_waiting());
+        tracker.set_outcome(0, throttled());
+        tracker.set_outcome(1, Outcome::Failed);
+        assert_eq!(tracker.take_pending(), [2, 3]);
+        assert!(!tracker.take_turn(2, &[]) && !tracker.take_turn(3, &[]));
+        assert!(tracker.is_done());
+        assert_eq!(tracker.finish()[2..], [Outcome::Failed, Outcome::Failed]);
+    }
+
+    #[test]
     fn a_pending_record_fails() {
-        let tracker = PutTracker::new(records(1), None);
+        let tracker = PutTracker::new(records(1), Vec::new(), None);
         assert_eq!(tracker.finish(), [Outcome::Failed]);
     }
 }

@@ -36,22 +36,28 @@ impl AppendService {
         } else {
             Attempt::First
         };
+        let is_all_or_nothing = request.is_all_or_nothing;
         let shard_ref = shard_ref(&self.manifest, request.shard.as_ref());
         let decoded = shard_ref.and_then(|shard_ref| Ok((shard_ref, self.decode_append(request)?)));
-        let (shard_ref, append) = match decoded {
+        let (shard_ref, mut append) = match decoded {
             Ok(decoded) => decoded,
             Err(request_error) => return Ok(refusal(request_error.into_refused()?)),
         };
-        let appended = self.served.append(shard_ref.borrowed(), append, attempt);
-        let result = appended.await;
-        let outcome = result.outcome.map(|outcome| match outcome {
+        let (served, shard_ref) = (&self.served, shard_ref.borrowed());
+        let throttled = served.throttle(shard_ref, &mut append.records, attempt);
+        let outcome = if append.records.is_empty() || (is_all_or_nothing && !throttled.is_empty()) {
+            None
+        } else {
+            Some(served.append_admitted(shard_ref, append, attempt).await)
+        };
+        let outcome = outcome.map(|outcome| match outcome {
             Ok(appended) => Outcome::Appended(pb::Appended {
                 first_ordinal: appended.first_ordinal,
                 arrival_ms: appended.arrival.as_millis(),
             }),
             Err(refusal) => Outcome::Refused(messages::append_error_to(&refusal)),
         });
-        let throttled = result.throttled.into_iter();
+        let throttled = throttled.into_iter();
         let throttled = throttled.map(u32::try_from).map_while(Result::ok);
         Ok(pb::AppendResponse {
             throttled: throttled.collect(),

@@ -9,6 +9,7 @@
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
 use prost::Message;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use crate::Blob;
 
@@ -49,6 +50,18 @@ impl Aggregate {
         }
         let message = data.0.slice(MAGIC.len()..MAGIC.len() + end);
         AggregatedRecord::decode(message).ok().map(Self)
+    }
+
+    /// Whether `data` looks like an aggregate with more than `max` records and keys. [`Self::parse`] needs some 60 bytes of
+    /// memory for each, and one can be as short as two bytes.
+    pub fn has_more_entries(data: &[u8], max: usize) -> bool {
+        let packed = data.strip_prefix(&MAGIC).unwrap_or_default();
+        let mut rest = &packed[..packed.len().saturating_sub(DIGEST_BYTES)];
+        (0..=max).all(|_| {
+            decode_key(&mut rest).is_ok_and(|(tag, wire_type)| {
+                skip_field(wire_type, tag, &mut rest, DecodeContext::default()).is_ok()
+            })
+        })
     }
 
     /// The data of each record, in order.
@@ -118,5 +131,12 @@ mod tests {
         for data in [Vec::new(), MAGIC.to_vec(), b"{}".to_vec(), damaged] {
             assert_eq!(Aggregate::parse(&Blob::from(data)), None);
         }
+    }
+
+    #[test]
+    fn entries_are_counted_without_parsing() {
+        assert!(Aggregate::has_more_entries(&golden(), 2));
+        assert!(!Aggregate::has_more_entries(&golden(), 3));
+        assert!(!Aggregate::has_more_entries(b"text", 0));
     }
 }

@@ -107,6 +107,25 @@ pub struct StoredPipeHealth {
     pub blocked: Option<RecordId>,
 }
 
+/// Replaces the error of a target, which can quote a record.
+const HIDDEN_ERROR: &str = "(`anabranch status` shows the error to those who may read the records)";
+
+/// [`StoredPipeHealth::state`] for someone who may not read records. The error of a target follows `since TIME: `.
+pub fn state_without_content(state: &str) -> String {
+    match state.split_once(" since ") {
+        Some((what, error)) => format!("{what} since {}", error_without_content(error)),
+        None => state.to_owned(),
+    }
+}
+
+/// [`StoredPipeHealth::last_error`] for someone who may not read records.
+pub fn error_without_content(error: &str) -> String {
+    match error.split_once(": ") {
+        Some((time, _)) => format!("{time}: {HIDDEN_ERROR}"),
+        None => HIDDEN_ERROR.to_owned(),
+    }
+}
+
 /// A record and its shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

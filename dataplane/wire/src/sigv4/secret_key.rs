@@ -20,6 +20,12 @@ impl SecretKey {
         hmac::verify(&key(text.as_bytes()), &[], tag.as_ref()).is_ok()
     }
 
+    /// A text that only someone with this secret can make for `message`, and that does not reveal the secret.
+    pub fn proof(&self, message: &str) -> String {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.as_bytes());
+        hex::encode(hmac::sign(&key, message.as_bytes()))
+    }
+
     pub(super) fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }

@@ -3,25 +3,47 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use anabranch_consumers::ConsumerLag;
+use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::StreamName;
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// The lag of each consumer in seconds, by stream and consumer.
+/// The lag of each consumer, by stream.
 #[derive(Debug, Default)]
-pub struct ConsumerLagStatus(Mutex<BTreeMap<StreamName, BTreeMap<String, u64>>>);
+pub struct ConsumerLagStatus(Mutex<BTreeMap<StreamName, Vec<Behind>>>);
+
+#[derive(Debug)]
+struct Behind {
+    consumer: String,
+    kind: Kind,
+    /// In the shards in which the lag is known.
+    seconds: u64,
+    is_known: bool,
+}
+
+impl Behind {
+    fn text(&self) -> String {
+        match (self.is_known, self.seconds) {
+            (true, seconds) => text(seconds),
+            (false, 0..MINUTE) => "unknown".to_owned(),
+            (false, seconds) => format!(">={}", text(seconds)),
+        }
+    }
+}
 
 impl ConsumerLagStatus {
     pub fn replace(&self, lags: &[ConsumerLag]) {
-        let mut streams = BTreeMap::<StreamName, BTreeMap<String, u64>>::new();
+        let mut streams = BTreeMap::<StreamName, Vec<Behind>>::new();
         for lag in lags {
-            if let (Some(stream), Some(total)) = (&lag.stream, lag.total()) {
-                let consumers = streams.entry(stream.clone()).or_default();
-                let seconds = consumers.entry(lag.consumer.clone()).or_default();
-                *seconds = total.seconds.max(*seconds);
+            if let Some(stream) = &lag.stream {
+                streams.entry(stream.clone()).or_default().push(Behind {
+                    consumer: lag.consumer.clone(),
+                    kind: lag.kind,
+                    seconds: lag.lower_bound().map_or(0, |it| it.seconds),
+                    is_known: lag.total().is_some(),
+                });
             }
         }
         *self.lock() = streams;
@@ -31,21 +53,24 @@ impl ConsumerLagStatus {
     pub fn of(&self, stream: &StreamName) -> Option<String> {
         let streams = self.lock();
         let consumers = streams.get(stream)?.iter();
-        let (consumer, seconds) = consumers.max_by_key(|(_, seconds)| **seconds)?;
-        Some(match *seconds {
-            0..MINUTE => text(*seconds),
-            _ => format!("{} {consumer}", text(*seconds)),
+        let slowest = consumers.max_by_key(|it| (it.seconds / MINUTE, !it.is_known))?;
+        Some(if slowest.is_known && slowest.seconds < MINUTE {
+            slowest.text()
+        } else {
+            format!("{} {}", slowest.text(), slowest.consumer)
         })
     }
 
     /// `status.lag` of a pipe.
     pub fn of_pipe(&self, stream: &str, pipe: &str) -> Option<String> {
         let stream: StreamName = stream.parse().ok()?;
-        let seconds = self.lock().get(&stream)?.get(pipe).copied();
-        seconds.map(text)
+        let streams = self.lock();
+        let mut consumers = streams.get(&stream)?.iter();
+        let found = consumers.find(|it| it.kind == Kind::Pipe && it.consumer == pipe);
+        found.map(Behind::text)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<StreamName, BTreeMap<String, u64>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<StreamName, Vec<Behind>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -70,7 +95,7 @@ mod tests {
     #[test]
     fn the_status_names_the_slowest_consumer() {
         let lag = |consumer: &str, seconds| ConsumerLag {
-            is_fan_out: false,
+            kind: Kind::LeaseTable,
             consumer: consumer.to_owned(),
             stream: Some("orders".parse().expect("a name")),
             shards: vec![ShardLag {
@@ -83,7 +108,17 @@ mod tests {
                 }),
             }],
         };
+        let partly_known = |consumer: &str, seconds| {
+            let mut lag = lag(consumer, seconds);
+            lag.shards.push(ShardLag {
+                lag: None,
+                ..lag.shards[0].clone()
+            });
+            lag
+        };
         let cases = [
+            (vec![lag("a", 59), partly_known("b", 0)], Some("unknown b")),
+            (vec![lag("a", 59), partly_known("b", 180)], Some(">=3m b")),
             (vec![], None),
             (vec![lag("a", 59)], Some("<1m")),
             (

@@ -1,22 +1,35 @@
 //! Finds the stream that an application reads, and its position in each shard. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
+use anabranch_domain::sequence_number::ClientSequenceNumber;
+use anabranch_domain::{ShardId, Timestamp};
 
-use crate::lease::{Checkpoint, Lease};
+use crate::lease::{Checkpoint, Lease, ListedLease};
+
+/// Where a consumer keeps its positions. Consumers of different kinds can have the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// In a lease table, as the Kinesis Client Library does.
+    LeaseTable,
+    /// An enhanced fan-out consumer: the gateways store what it has received.
+    FanOut,
+    Pipe,
+}
 
 /// The leases of an application for one stream.
 #[derive(Clone, Debug)]
 pub struct Application<'a> {
-    /// The name of the table.
+    /// The name of the table, the fan-out consumer or the pipe.
     pub name: &'a str,
+    pub kind: Kind,
     /// The streams that the leases fit. Usually there is one. A lease of the Kinesis Client Library names only the shard,
     /// and streams that were created in the same second have equal shards.
     pub streams: Vec<&'a Arc<Stream>>,
     pub leases: BTreeMap<ShardId, &'a Lease>,
+    pipe_start: Option<&'a str>,
 }
 
 /// Where an application continues in a shard.
@@ -24,40 +37,72 @@ pub struct Application<'a> {
 pub enum Next {
     /// At the record with this ordinal, or the next one that has not expired.
     Ordinal(u64),
+    /// At the first record that arrived at this time or later.
+    Time(Timestamp),
     /// The application has processed the whole shard.
     Finished,
     /// Unknown until the application has read the shard.
     Unknown,
 }
 
-/// Groups leases by application and stream.
-pub fn applications<'a>(snapshot: &'a Snapshot, leases: &'a [Lease]) -> Vec<Application<'a>> {
-    let mut groups = BTreeMap::<(&str, Option<&str>), BTreeMap<ShardId, &Lease>>::new();
-    for lease in leases {
-        if let Some((stream, shard)) = lease.shard() {
-            let group = groups.entry((&lease.application, stream)).or_default();
-            group.insert(shard, lease);
+/// Groups leases by application and stream. Those of lease tables come first.
+pub fn applications<'a>(snapshot: &'a Snapshot, leases: &'a [ListedLease]) -> Vec<Application<'a>> {
+    let mut groups = BTreeMap::<_, Vec<&ListedLease>>::new();
+    for listed in leases {
+        let lease = &listed.lease;
+        let kind = match (&listed.pipe_start, lease.is_fan_out) {
+            (Some(_), _) => Kind::Pipe,
+            (None, true) => Kind::FanOut,
+            (None, false) => Kind::LeaseTable,
+        };
+        if let Some((stream, _)) = lease.shard() {
+            let key = (kind, lease.application.as_str(), stream);
+            groups.entry(key).or_default().push(listed);
         }
     }
-    let applications = groups.into_iter().map(|((name, stream), leases)| {
-        let named = |it: &&Arc<Stream>| stream.is_none_or(|name| it.name.as_str() == name);
-        let visible = snapshot.streams.values();
-        let visible = visible.filter(|it| it.is_serving() && !it.name.is_internal());
-        Application {
-            name,
-            streams: visible
-                .filter(named)
-                .filter(|stream| fits(stream, &leases))
-                .collect(),
-            leases,
-        }
-    });
-    // A consumer that was deregistered is not behind.
-    let is_registered = |it: &Application<'_>| {
-        let mut streams = it.streams.iter();
-        !it.is_fan_out() || streams.any(|stream| stream.consumers.contains_key(it.name))
-    };
-    applications.filter(is_registered).collect()
+    let applications = groups
+        .into_iter()
+        .filter_map(|((kind, name, stream), listed)| {
+            let visible = snapshot.streams.values();
+            let visible = visible.filter(|it| it.is_serving() && !it.name.is_internal());
+            let named = visible.filter(|it| stream.is_none_or(|name| it.name.as_str() == name));
+            let mut streams: Vec<_> = named.collect();
+            let mut leases: Vec<&Lease> = listed.iter().map(|it| &it.lease).collect();
+            if let (Some(_), [named]) = (stream, &streams[..]) {
+                retain_current(&mut leases, kind, named);
+            }
+            let leases = leases
+                .into_iter()
+                .filter_map(|it| Some((it.shard()?.1, it)));
+            let leases: BTreeMap<_, _> = leases.collect();
+            // A pipe reads a stream that was created again from its start, so it needs no lease.
+            streams.retain(|it| (kind == Kind::Pipe && leases.is_empty()) || fits(it, &leases));
+            // A fan-out consumer that was deregistered is not behind.
+            (kind != Kind::FanOut || !streams.is_empty()).then(|| Application {
+                name,
+                kind,
+                streams,
+                leases,
+                pipe_start: listed.iter().find_map(|it| it.pipe_start.as_deref()),
+            })
+        });
+    applications.collect()
+}
+
+/// Removes the leases for an earlier stream, or an earlier fan-out consumer, of the same name.
+fn retain_current(leases: &mut Vec<&Lease>, kind: Kind, stream: &Stream) {
+    let is_current = |lease: &&Lease| lease.stream_created() == Some(stream.created.as_secs());
+    // The Kinesis Client Library takes the creation time from its configuration, which may have any number.
+    if kind != Kind::LeaseTable || leases.iter().any(is_current) {
+        leases.retain(is_current);
+    }
+    if kind == Kind::FanOut {
+        leases.retain(|lease| {
+            let consumer = stream.consumers.get(lease.application.as_str());
+            let stored = lease.renewal.parse().unwrap_or(u64::MAX);
+            consumer.is_some_and(|it| it.created.as_secs() <= stored)
+        });
+    }
 }
 
 /// Whether the leases can belong to `stream`. Leases may remain for shards that have expired.
@@ -77,11 +122,6 @@ fn fits(stream: &Stream, leases: &BTreeMap<ShardId, &Lease>) -> bool {
 }
 
 impl Application<'_> {
-    /// Whether this is an enhanced fan-out consumer without a lease table.
-    pub fn is_fan_out(&self) -> bool {
-        self.leases.values().all(|lease| lease.is_fan_out)
-    }
-
     /// The key of the lease for a shard, in the form of the others.
     pub fn lease_key(&self, shard: ShardId) -> String {
         let any = self.leases.values().next();
@@ -97,33 +137,65 @@ impl Application<'_> {
     /// An application creates the lease of a child shard when it has finished the parents, and starts at its first
     /// record. Until then, the records of the child are unread as well.
     pub fn positions<'a>(&self, stream: &'a Stream) -> BTreeMap<ShardId, (&'a Arc<Shard>, Next)> {
-        let mut positions = BTreeMap::new();
+        let passed = self.passed_shards(stream);
+        let mut positions = BTreeMap::<ShardId, (&'a Arc<Shard>, Next)>::new();
+        // The shards with a lease, and their descendants.
+        let mut followed = BTreeSet::new();
         // Parents come first in the order of IDs.
         for (id, shard) in &stream.shards {
-            let next = match self.leases.get(id) {
-                Some(lease) => next(lease.checkpoint()),
-                None if shard
-                    .parents()
-                    .any(|parent| positions.contains_key(&parent)) =>
-                {
-                    Next::Ordinal(0)
-                }
-                None => continue,
+            let checkpoint = self.leases.get(id).map(|lease| lease.checkpoint());
+            let has_parent = shard.parents().any(|parent| followed.contains(&parent));
+            let next = match checkpoint {
+                Some(Checkpoint::TrimHorizon) => Next::Ordinal(0),
+                Some(Checkpoint::Record(number)) => number
+                    .number()
+                    .map_or(Next::Unknown, |it| Next::Ordinal(it.ordinal_after())),
+                Some(Checkpoint::ShardEnd) => Next::Finished,
+                None if passed.contains(id) => continue,
+                None if has_parent && self.kind != Kind::Pipe => Next::Ordinal(0),
+                Some(Checkpoint::NotStarted) | None => self.start(shard),
             };
+            if checkpoint.is_some() || has_parent {
+                followed.insert(*id);
+            }
             positions.insert(*id, (shard, next));
         }
         positions
     }
-}
 
-fn next(checkpoint: Checkpoint) -> Next {
-    match checkpoint {
-        Checkpoint::TrimHorizon => Next::Ordinal(0),
-        Checkpoint::Record(number) => match number.number() {
-            Some(number) => Next::Ordinal(number.ordinal_after()),
-            None => Next::Unknown,
-        },
-        Checkpoint::ShardEnd => Next::Finished,
-        Checkpoint::NotStarted => Next::Unknown,
+    /// The ancestors of the shards with a lease. Without a lease of their own, they are finished or before the start.
+    fn passed_shards(&self, stream: &Stream) -> BTreeSet<ShardId> {
+        let mut passed = BTreeSet::new();
+        for (id, shard) in stream.shards.iter().rev() {
+            if self.leases.contains_key(id) || passed.contains(id) {
+                passed.extend(shard.parents());
+            }
+        }
+        passed
+    }
+
+    /// The position in a shard without a checkpoint. Only a pipe stores where it starts.
+    fn start(&self, shard: &Shard) -> Next {
+        let Some(start) = self.pipe_start else {
+            return Next::Unknown;
+        };
+        if matches!(start, "TrimHorizon" | "trim-horizon") {
+            return Next::Ordinal(0);
+        }
+        if let Ok(time) = start.parse::<jiff::Timestamp>() {
+            let millis = u64::try_from(time.as_millisecond()).unwrap_or(0);
+            return Next::Time(Timestamp::from_millis(millis));
+        }
+        let given = start.parse::<ClientSequenceNumber>().ok();
+        match given.and_then(|given| Some((given, given.number()?))) {
+            // In the other shards, a sequence number stands for its arrival time.
+            Some((_, number)) if number.shard() != shard.id => {
+                Next::Time(Timestamp::from_secs(number.time_secs()))
+            }
+            Some((given, number)) if given.is_of_shard_created_at(shard.created) => {
+                Next::Ordinal(number.ordinal())
+            }
+            _ => Next::Unknown,
+        }
     }
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{SequenceNumber, ShardId, StreamName, Timestamp, retention};
-use anabranch_shard_api::ShardClient;
+use anabranch_shard_api::{ReadError, ReadFrom, ShardClient};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tracing::debug;
 
-use crate::application::{Application, Next, applications};
-use crate::lease::{Checkpoint, Lease};
+use crate::application::{Application, Kind, Next, applications};
+use crate::lease::{Checkpoint, Lease, ListedLease};
 
 /// Shards that are asked at the same time.
 const CONCURRENCY: usize = 32;
@@ -31,7 +31,7 @@ pub struct ShardLag {
     pub owner: Option<String>,
     /// Changes when the worker renews its lease.
     pub renewal: Option<String>,
-    /// `None` if the consumer has not started, or if the shard does not respond.
+    /// `None` if the consumer's position is unknown, or if the shard does not respond.
     pub lag: Option<Lag>,
 }
 
@@ -39,8 +39,7 @@ pub struct ShardLag {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerLag {
     pub consumer: String,
-    /// Whether this is an enhanced fan-out consumer without a lease table.
-    pub is_fan_out: bool,
+    pub kind: Kind,
     /// `None` if several streams fit, or none.
     pub stream: Option<StreamName>,
     /// All shards that the consumer has not finished. Without a known stream, all that it has leases for.
@@ -48,8 +47,18 @@ pub struct ConsumerLag {
 }
 
 impl ConsumerLag {
-    /// The lag in all shards together. `None` if it is unknown in each of them.
+    /// The lag in all shards together. `None` if it is unknown in one of them.
     pub fn total(&self) -> Option<Lag> {
+        self.lower_bound().filter(|_| self.unknown_shards() == 0)
+    }
+
+    /// The number of shards in which the lag is unknown.
+    pub fn unknown_shards(&self) -> usize {
+        self.shards.iter().filter(|it| it.lag.is_none()).count()
+    }
+
+    /// The lag in the shards in which it is known. `None` if there is no such shard.
+    pub fn lower_bound(&self) -> Option<Lag> {
         let known = self.shards.iter().filter_map(|shard| shard.lag);
         known.reduce(|total, lag| Lag {
             records: total.records + lag.records,
@@ -62,23 +71,25 @@ impl ConsumerLag {
 pub async fn measure(
     snapshot: &Snapshot,
     shards: &dyn ShardClient,
-    leases: &[Lease],
+    leases: &[ListedLease],
     now: Timestamp,
 ) -> Vec<ConsumerLag> {
     let mut measured = Vec::<ConsumerLag>::new();
     for application in applications(snapshot, leases) {
         let stream = select_stream(&application, shards).await;
-        let is_known = |lag: &ConsumerLag| {
-            lag.consumer == application.name && lag.stream.as_ref() == stream.map(|it| &it.name)
+        let has_lease_table = |lag: &ConsumerLag| {
+            lag.kind == Kind::LeaseTable
+                && lag.consumer == application.name
+                && lag.stream.as_ref() == stream.map(|it| &it.name)
         };
         // An application with a lease table can also be an enhanced fan-out consumer. Its own checkpoints, which come
         // first, say what it has processed.
-        if measured.iter().any(is_known) {
+        if application.kind != Kind::Pipe && measured.iter().any(has_lease_table) {
             continue;
         }
         measured.push(ConsumerLag {
             consumer: application.name.to_owned(),
-            is_fan_out: application.is_fan_out(),
+            kind: application.kind,
             stream: stream.map(|stream| stream.name.clone()),
             shards: match stream {
                 Some(stream) => shard_lags(&application, stream, shards, now).await,
@@ -144,10 +155,7 @@ async fn shard_lags(
     let unfinished = positions.filter(|(_, (_, next))| *next != Next::Finished);
     let measured = unfinished.map(|(id, (shard, next))| {
         let shard_lag = async move {
-            let lag = match next {
-                Next::Ordinal(ordinal) => lag(stream, shard, ordinal, shards, now).await,
-                Next::Finished | Next::Unknown => None,
-            };
+            let lag = lag(stream, shard, next, shards, now).await;
             let lease = application.leases.get(&id);
             ShardLag {
                 shard: id,
@@ -165,24 +173,41 @@ async fn shard_lags(
 async fn lag(
     stream: &Stream,
     shard: &Shard,
-    next_ordinal: u64,
+    next: Next,
     shards: &dyn ShardClient,
     now: Timestamp,
 ) -> Option<Lag> {
     let horizon = retention::trim_horizon(now, stream.retention_hours);
-    match shards.unread(stream, shard, next_ordinal, horizon).await {
-        Ok(unread) => {
-            let age = unread
-                .oldest_arrival
-                .map(|arrival| now.saturating_since(arrival));
-            Some(Lag {
-                records: unread.records,
-                seconds: age.unwrap_or(Duration::ZERO).as_secs(),
-            })
+    let failed = |error: &ReadError| {
+        debug!(stream = %stream.name, shard = %shard.id, %error, "lag of a consumer not measured");
+    };
+    let ordinal = match next {
+        Next::Ordinal(ordinal) => ordinal,
+        Next::Time(time) => {
+            let located = shards
+                .locate(stream, shard, ReadFrom::Timestamp(time), horizon)
+                .await;
+            located.inspect_err(failed).ok()?.ordinal
         }
-        Err(error) => {
-            debug!(stream = %stream.name, shard = %shard.id, %error, "lag of a consumer not measured");
-            None
+        Next::Unknown => 0,
+        Next::Finished => return Some(Lag::default()),
+    };
+    let unread = shards.unread(stream, shard, ordinal, horizon).await;
+    let unread = unread.inspect_err(failed).ok()?;
+    // In a shard without records, every position has the same lag.
+    if next == Next::Unknown && unread.records > 0 {
+        return None;
+    }
+    // A checkpoint beyond the end is of another log, such as the one before a restore.
+    if unread.records == 0 && ordinal > 0 && !shard.status.is_closed() {
+        let end = shards.high_watermark(stream, shard).await;
+        if ordinal > end.inspect_err(failed).ok()?.next_ordinal {
+            return None;
         }
     }
+    let age = unread.oldest_arrival.map(|it| now.saturating_since(it));
+    Some(Lag {
+        records: unread.records,
+        seconds: age.unwrap_or(Duration::ZERO).as_secs(),
+    })
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The request to the tables that returns all leases, as a JSON array of [`Lease`].
+/// The request to the tables that returns all leases, as a JSON array of [`ListedLease`].
 pub const LIST_LEASES: &str = "ListLeases";
 
 /// The request to the tables that stores the positions of enhanced fan-out consumers, a JSON array of [`Lease`].
@@ -47,6 +47,26 @@ pub struct Lease {
     /// Whether this is the position of an enhanced fan-out consumer.
     #[serde(default)]
     pub is_fan_out: bool,
+}
+
+/// A lease with what the tables know about its consumer. It is not stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedLease {
+    #[serde(flatten)]
+    pub lease: Lease,
+    /// Only a pipe has it: where it starts in a shard without a checkpoint. `TrimHorizon`, a time or a sequence number, or empty
+    /// if the start is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pipe_start: Option<String>,
+}
+
+impl From<Lease> for ListedLease {
+    fn from(lease: Lease) -> Self {
+        Self {
+            lease,
+            pipe_start: None,
+        }
+    }
 }
 
 /// How far a shard is processed.
@@ -94,6 +114,11 @@ impl Lease {
         Some((stream, shard))
     }
 
+    /// The creation time of the stream in seconds, if the key names it.
+    pub(crate) fn stream_created(&self) -> Option<u64> {
+        self.key.rsplit(':').nth(1)?.parse().ok()
+    }
+
     pub fn checkpoint(&self) -> Checkpoint {
         match self.checkpoint.as_str() {
             "TRIM_HORIZON" => Checkpoint::TrimHorizon,
@@ -109,7 +134,7 @@ impl Lease {
 pub async fn leases(
     snapshot: &Snapshot,
     states: &dyn StateClient,
-) -> Result<Vec<Lease>, StateError> {
+) -> Result<Vec<ListedLease>, StateError> {
     let stream = snapshot.streams.get(TABLES_STREAM);
     let Some(stream) = stream.filter(|stream| stream.is_serving()) else {
         return Ok(Vec::new());

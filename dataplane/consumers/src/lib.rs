@@ -8,6 +8,8 @@
 //! **Definitions:** the lag in records is the number of records after the last checkpoint that have not expired. The lag
 //! in seconds is the age of the oldest of them, and 0 if there is none. So a consumer of an idle stream is not behind.
 //!
+//! A lag that cannot be measured is unknown, never 0.
+//!
 //! **Invariant:** this crate only reads. What it reports is the same in every process.
 
 mod application;
@@ -17,9 +19,11 @@ mod lease;
 mod metrics;
 mod monitor;
 
-pub use application::{Application, applications};
+pub use application::{Application, Kind, applications};
 pub use cache::LagCache;
 pub use lag::{ConsumerLag, Lag, ShardLag, measure, select_stream};
-pub use lease::{Checkpoint, LIST_LEASES, Lease, PIPE_POSITIONS, STORE_POSITIONS, leases};
+pub use lease::{
+    Checkpoint, LIST_LEASES, Lease, ListedLease, PIPE_POSITIONS, STORE_POSITIONS, leases,
+};
 pub use metrics::ConsumerMetrics;
 pub use monitor::ConsumerMonitor;

@@ -7,17 +7,29 @@ use anabranch_domain::StreamName;
 use anabranch_domain::catalog::Snapshot;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
+use crate::application::Kind;
 use crate::lag::{ConsumerLag, Lag};
 
 /// Streams with shard-level metrics have one series for each shard, as in CloudWatch. So the lag of a consumer is
 /// `max by (stream, consumer) (anabranch_consumer_lag_seconds)` and
 /// `sum by (stream, consumer) (anabranch_consumer_lag_records)`.
+///
+/// An unknown lag has no series. If it is unknown in some shards only, those with waiting records have one each, so that alerts
+/// and autoscalers still see them.
 #[derive(Clone, Debug)]
 pub struct ConsumerMetrics {
     seconds: IntGaugeVec,
     records: IntGaugeVec,
     expiry: IntGaugeVec,
-    shown: Arc<Mutex<HashSet<Labels>>>,
+    unknown_shards: IntGaugeVec,
+    shown: Arc<Mutex<Shown>>,
+}
+
+/// The labels of the series that exist.
+#[derive(Debug, Default)]
+struct Shown {
+    lags: HashSet<Labels>,
+    consumers: HashSet<[String; 2]>,
 }
 
 /// Stream, consumer and shard. The shard is empty for a whole stream.
@@ -30,7 +42,16 @@ impl ConsumerMetrics {
             registry.register(Box::new(gauge.clone()))?;
             Ok::<_, prometheus::Error>(gauge)
         };
+        let unknown_shards = IntGaugeVec::new(
+            Opts::new(
+                "anabranch_consumer_lag_unknown_shards",
+                "Shards in which the lag of a consumer is unknown. The other metrics of the consumer leave them out",
+            ),
+            &["stream", "consumer"],
+        )?;
+        registry.register(Box::new(unknown_shards.clone()))?;
         Ok(Self {
+            unknown_shards,
             seconds: gauge(
                 "anabranch_consumer_lag_seconds",
                 "Age of the oldest record that a consumer has not processed, by its last checkpoint",
@@ -49,9 +70,28 @@ impl ConsumerMetrics {
 
     /// Shows these lags, and removes the series of all others.
     pub fn show(&self, lags: &[ConsumerLag], snapshot: &Snapshot) {
-        let series = lags.iter().flat_map(|lag| series(lag, snapshot));
-        let mut shown = HashSet::new();
-        for (labels, lag) in series {
+        let mut shown = Shown::default();
+        let mut all = Vec::new();
+        let others = lags.iter().filter(|lag| lag.kind != Kind::Pipe);
+        let others: HashSet<_> = others.map(|lag| (&lag.stream, &lag.consumer)).collect();
+        for lag in lags {
+            // No consumer has a slash in its name.
+            let consumer =
+                if lag.kind == Kind::Pipe && others.contains(&(&lag.stream, &lag.consumer)) {
+                    format!("pipe/{}", lag.consumer)
+                } else {
+                    lag.consumer.clone()
+                };
+            all.extend(series(lag, &consumer, snapshot));
+            let stream = lag.stream.as_ref().map(ToString::to_string);
+            let labels = [stream.unwrap_or_default(), consumer];
+            let unknown = self
+                .unknown_shards
+                .with_label_values(&[&labels[0], &labels[1]]);
+            unknown.set(gauge(lag.unknown_shards() as u64));
+            shown.consumers.insert(labels);
+        }
+        for (labels, lag) in all {
             let values = [&labels[0], &labels[1], &labels[2]];
             self.seconds
                 .with_label_values(&values)
@@ -61,10 +101,13 @@ impl ConsumerMetrics {
                 .set(gauge(lag.records));
             let expiry = retention_seconds(snapshot, &labels[0]).saturating_sub(lag.seconds);
             self.expiry.with_label_values(&values).set(gauge(expiry));
-            shown.insert(labels);
+            shown.lags.insert(labels);
         }
         let mut before = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
-        for labels in before.difference(&shown) {
+        for [stream, consumer] in before.consumers.difference(&shown.consumers) {
+            let _ = self.unknown_shards.remove_label_values(&[stream, consumer]);
+        }
+        for labels in before.lags.difference(&shown.lags) {
             let values = [&labels[0], &labels[1], &labels[2]];
             // They exist, because only this function removes series.
             let _ = self.seconds.remove_label_values(&values);
@@ -75,24 +118,23 @@ impl ConsumerMetrics {
     }
 }
 
-fn series(lag: &ConsumerLag, snapshot: &Snapshot) -> Vec<(Labels, Lag)> {
+fn series(lag: &ConsumerLag, consumer: &str, snapshot: &Snapshot) -> Vec<(Labels, Lag)> {
     let Some(name) = &lag.stream else {
         return Vec::new();
     };
-    let labels = |shard: String| [name.to_string(), lag.consumer.clone(), shard];
+    let labels = |shard: String| [name.to_string(), consumer.to_owned(), shard];
     let has_shard_metrics = snapshot
         .streams
         .get(name)
         .is_some_and(|stream| !stream.shard_level_metrics.is_empty());
-    if has_shard_metrics {
-        let shards = lag.shards.iter();
-        shards
-            .filter_map(|shard| Some((labels(shard.shard.to_string()), shard.lag?)))
-            .collect()
-    } else {
-        let total = lag.total().map(|total| (labels(String::new()), total));
-        total.into_iter().collect()
+    if let Some(total) = lag.total().filter(|_| !has_shard_metrics) {
+        return vec![(labels(String::new()), total)];
     }
+    let shards = lag.shards.iter();
+    let known = shards.filter_map(|shard| Some((labels(shard.shard.to_string()), shard.lag?)));
+    known
+        .filter(|(_, lag)| has_shard_metrics || lag.records > 0)
+        .collect()
 }
 
 fn retention_seconds(snapshot: &Snapshot, stream: &str) -> u64 {
@@ -103,4 +145,68 @@ fn retention_seconds(snapshot: &Snapshot, stream: &str) -> u64 {
 
 fn gauge(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::ShardId;
+    use anabranch_domain::catalog::Account;
+    use anabranch_domain::quota::Limits;
+
+    use super::*;
+    use crate::lag::ShardLag;
+
+    fn consumer(name: &str, kind: Kind, records: &[Option<u64>]) -> ConsumerLag {
+        let shards = records.iter().zip(0..).map(|(records, index)| ShardLag {
+            shard: ShardId::new(index).expect("small"),
+            owner: None,
+            renewal: None,
+            lag: records.map(|records| Lag {
+                records,
+                seconds: 0,
+            }),
+        });
+        ConsumerLag {
+            consumer: name.to_owned(),
+            kind,
+            stream: "s".parse().ok(),
+            shards: shards.collect(),
+        }
+    }
+
+    #[test]
+    fn each_series_is_true() {
+        let registry = Registry::new();
+        let metrics = ConsumerMetrics::register(&registry).expect("new names");
+        let account = Account::new(
+            "123456789012".parse().expect("an account"),
+            "us-east-1".parse().expect("a region"),
+        );
+        let snapshot = Snapshot::new(account, Limits::unlimited());
+        metrics.show(&[consumer("b", Kind::LeaseTable, &[Some(0)])], &snapshot);
+        let lags = [
+            consumer("a", Kind::LeaseTable, &[Some(1), Some(2)]),
+            consumer("a", Kind::Pipe, &[Some(50)]),
+            consumer("b", Kind::LeaseTable, &[Some(0), Some(7), None]),
+        ];
+        metrics.show(&lags, &snapshot);
+        let text = prometheus::TextEncoder::new()
+            .encode_to_string(&registry.gather())
+            .expect("text");
+        let mut records: Vec<_> = text
+            .lines()
+            .filter_map(|it| it.strip_prefix("anabranch_consumer_lag_records"))
+            .collect();
+        records.sort_unstable();
+        let expected = [
+            r#"{consumer="a",shard="",stream="s"} 3"#,
+            r#"{consumer="b",shard="shardId-000000000001",stream="s"} 7"#,
+            r#"{consumer="pipe/a",shard="",stream="s"} 50"#,
+        ];
+        assert_eq!(records, expected);
+        assert!(
+            text.contains(r#"lag_unknown_shards{consumer="b",stream="s"} 1"#),
+            "{text}"
+        );
+    }
 }

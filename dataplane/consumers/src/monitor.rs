@@ -36,19 +36,23 @@ impl ConsumerMonitor {
         let mut ticks = interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let rounds = async {
+            let mut lags = Vec::<ConsumerLag>::new();
             loop {
                 ticks.tick().await;
                 let snapshot = snapshot();
                 match leases(&snapshot, &*self.states).await {
                     Ok(leases) => {
-                        let now = self.clock.now();
-                        let lags = measure(&snapshot, &*self.shards, &leases, now).await;
-                        self.metrics.show(&lags, &snapshot);
-                        report(&lags);
+                        lags = measure(&snapshot, &*self.shards, &leases, self.clock.now()).await;
                     }
-                    // The metrics keep their last values. An alert about the tables' shard says more.
-                    Err(error) => warn!(%error, "lag of the consumers not measured"),
+                    Err(error) => {
+                        warn!(%error, "lag of the consumers not measured");
+                        for shard in lags.iter_mut().flat_map(|lag| &mut lag.shards) {
+                            shard.lag = None;
+                        }
+                    }
                 }
+                self.metrics.show(&lags, &snapshot);
+                report(&lags);
             }
         };
         stop.run_until_cancelled(rounds).await;

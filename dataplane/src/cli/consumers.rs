@@ -8,7 +8,7 @@ use anabranch_client::command::{
     print_json, print_line,
 };
 use anabranch_client::{Kinesis, Operation, POSITION_FORMATS, Position};
-use anabranch_status::shapes::{Consumer, ConsumerList, Lag};
+use anabranch_status::shapes::{Consumer, ConsumerKind, ConsumerList, Lag};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -102,7 +102,7 @@ fn rows(consumers: &[Consumer]) -> Vec<Vec<String>> {
             .iter()
             .filter_map(|it| it.owner.as_ref())
             .collect();
-        let (behind, records) = lag_columns(consumer.lag);
+        let (behind, records) = total_columns(consumer);
         vec![
             consumer.consumer_name.clone(),
             consumer
@@ -138,13 +138,23 @@ fn rows_by_shard(consumers: &[Consumer]) -> Vec<Vec<String>> {
     std::iter::once(header).chain(rows).collect()
 }
 
+/// The lag in seconds and in records. If it is unknown in some shards, that of the others is a lower bound.
+pub(super) fn total_columns(consumer: &Consumer) -> (String, String) {
+    let known = consumer.lower_bound();
+    if consumer.lag.is_some() || known.records == 0 {
+        return lag_columns(consumer.lag);
+    }
+    let (behind, records) = lag_columns(Some(known));
+    (format!(">= {behind}"), format!(">= {records}"))
+}
+
 fn lag_columns(lag: Option<Lag>) -> (String, String) {
     match lag {
         Some(lag) => (
             format!("{} s", group_digits(lag.seconds)),
             group_digits(lag.records),
         ),
-        None => ("?".to_owned(), "?".to_owned()),
+        None => ("unknown".to_owned(), "unknown".to_owned()),
     }
 }
 
@@ -182,7 +192,7 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
 async fn renewals(kinesis: &Kinesis, consumer: &str) -> Result<Vec<Option<String>>, Failure> {
     let consumers = list(kinesis, None).await?.into_iter();
     let shards = consumers
-        .filter(|it| it.consumer_name == consumer)
+        .filter(|it| it.consumer_name == consumer && it.kind != ConsumerKind::Pipe)
         .flat_map(|it| it.shards);
     Ok(shards.map(|shard| shard.renewal).collect())
 }

@@ -4,7 +4,8 @@ use std::io::Write as _;
 use std::time::SystemTime;
 
 use anabranch_client::command::{
-    ClientArgs, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
+    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
+    print_message,
 };
 use anabranch_client::{Operation, POSITION_FORMATS, Position, rfc3339};
 use anabranch_status::SearchInput;
@@ -65,7 +66,7 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         contains: args.contains.clone(),
         ..SearchInput::default()
     };
-    let (mut found, mut searched) = (0, 0);
+    let (mut found, mut searched, mut incomplete) = (0, 0, 0);
     loop {
         input.limit = Some(args.limit - found);
         let page: SearchOutput = kinesis.call(Operation::SEARCH_RECORDS, &input).await?;
@@ -74,12 +75,19 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         }
         found += page.records.len();
         searched += page.searched_records;
+        incomplete += page.incomplete_records;
         let is_done = page.is_at_end || found >= args.limit || searched >= args.search;
         if is_done {
             let (searched, left) = (group_digits(searched), group_digits(page.remaining_records));
             args.output.print_status(&format!(
                 "{found} found; searched {searched} records, {left} left"
             ));
+            if incomplete > 0 {
+                args.output.print_status(&format!(
+                    "{} records expand too far and were searched only in part",
+                    group_digits(incomplete)
+                ));
+            }
             return Ok(Outcome::Done);
         }
         input.cursor = Some(page.cursor);
@@ -102,16 +110,24 @@ fn print(record: &FoundRecord, output: Output) -> Result<(), Failure> {
     let time = i64::try_from(record.arrived_at).unwrap_or(i64::MAX);
     let data = base64_simd::STANDARD.decode_to_vec(&record.data);
     let data = data.map_err(anyhow::Error::new)?;
+    let to = Destination::stdout();
     let mut line = format!(
         "{}  {}  {}  {}\t",
         rfc3339(Timestamp(time)),
         record.shard_id,
         record.sequence_number,
-        record.partition_key.as_deref().unwrap_or("-")
+        to.field(record.partition_key.as_deref().unwrap_or("-"))
     )
     .into_bytes();
-    line.extend(data);
+    line.extend_from_slice(&to.data(&data));
     line.push(b'\n');
     std::io::stdout().lock().write_all(&line)?;
+    if record.is_truncated {
+        print_message(&format!(
+            "warning: record {} has {} bytes, and only its beginning is shown; `anabranch get` prints all of it",
+            record.sequence_number,
+            group_digits(record.size)
+        ));
+    }
     Ok(())
 }

@@ -1,10 +1,11 @@
 //! `anabranch status`: what the streams do and what is wrong, on one screen.
 
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use anabranch_client::command::{
-    ClientArgs, Failure, Outcome, Output, OutputArgs, align_columns, group_digits, print_line,
+    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, align_columns, group_digits,
+    print_line,
 };
 use anabranch_client::{Kinesis, Operation};
 use anabranch_status::shapes::{
@@ -12,6 +13,8 @@ use anabranch_status::shapes::{
 };
 use clap::Args;
 use serde_json::json;
+
+use super::consumers::total_columns;
 
 /// Show what the streams do, and what is wrong
 ///
@@ -52,12 +55,10 @@ pub(super) async fn run(args: StatusArgs) -> Result<Outcome, Failure> {
     }
     loop {
         let text = status(&kinesis, &args).await?;
-        let clear = if std::io::stdout().is_terminal() {
-            CLEAR
-        } else {
-            ""
-        };
-        print_line(&format!("{clear}{text}"))?;
+        if std::io::stdout().is_terminal() {
+            write!(std::io::stdout(), "{CLEAR}")?;
+        }
+        print_line(&text)?;
         tokio::select! {
             result = tokio::signal::ctrl_c() => {
                 result?;
@@ -94,7 +95,8 @@ async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure>
 /// All streams, the worst first, then those with the most traffic.
 fn overview(mut streams: Vec<StreamStatus>) -> String {
     if streams.is_empty() {
-        return "no streams; `anabranch streams create NAME` creates one".to_owned();
+        return "no streams that this key may see; `anabranch streams create NAME` creates one"
+            .to_owned();
     }
     streams.sort_by(|one, other| {
         let traffic = |it: &StreamStatus| it.rates.incoming_bytes + it.rates.outgoing_bytes;
@@ -110,7 +112,11 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
             stream.open_shards.to_string(),
             bytes_per_second(stream.rates.incoming_bytes),
             bytes_per_second(stream.rates.outgoing_bytes),
-            worst.map_or_else(|| "-".to_owned(), |worst| seconds(worst.lag)),
+            match worst {
+                Some(worst) => seconds(worst.lag),
+                None if stream.has_unknown_lag => "unknown".to_owned(),
+                None => "-".to_owned(),
+            },
             format!("{}{}", mark(stream.health.level), stream.health.text),
         ]
     });
@@ -123,7 +129,7 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
 }
 
 fn describe(details: &StreamDetails) -> String {
-    let stream = &details.stream;
+    let (stream, to) = (&details.stream, Destination::stdout());
     let Rates {
         incoming_bytes,
         incoming_records,
@@ -134,13 +140,20 @@ fn describe(details: &StreamDetails) -> String {
         "{}: {}{}\n{} shards, {} in ({incoming_records:.0} records/s), {} out",
         stream.stream_name,
         mark(stream.health.level),
-        stream.health.text,
+        to.field(&stream.health.text),
         stream.open_shards,
         bytes_per_second(incoming_bytes),
         bytes_per_second(outgoing_bytes),
     )];
     let problems = details.problems.iter();
-    let problems = problems.map(|it| format!("{}{}\n  {}", mark(it.level), it.text, it.advice));
+    let problems = problems.map(|it| {
+        format!(
+            "{}{}\n  {}",
+            mark(it.level),
+            to.field(&it.text),
+            to.field(&it.advice)
+        )
+    });
     let problems: Vec<String> = problems.collect();
     if !problems.is_empty() {
         parts.push(problems.join("\n"));
@@ -152,13 +165,13 @@ fn describe(details: &StreamDetails) -> String {
             autoscaling.min_shards,
             autoscaling.max_shards,
             autoscaling.recommended_shards,
-            decision.map_or_else(String::new, |it| format!("Last decision: {it}"))
+            decision.map_or_else(String::new, |it| format!("Last decision: {}", to.field(it)))
         ));
     }
     if let Some(hottest) = &details.hottest_keys
         && let Some(key) = hottest.keys.first()
     {
-        let name = key.partition_key.as_ref().unwrap_or(&key.hash_key);
+        let name = to.field(key.partition_key.as_ref().unwrap_or(&key.hash_key));
         let percent = key.share * 100.0;
         parts.push(format!(
             "Hottest key: {name}, {percent:.0} % of the load of {}",
@@ -192,13 +205,13 @@ fn shards(shards: &[ShardStatus]) -> String {
 
 fn consumers(consumers: &[Consumer]) -> String {
     let rows = consumers.iter().map(|consumer| {
-        let records = consumer.lag.map(|lag| group_digits(lag.records));
+        let (behind, records) = total_columns(consumer);
         let unfinished = consumer.shards.len();
         let owned = consumer.shards.iter().filter(|it| it.owner.is_some());
         vec![
             consumer.consumer_name.clone(),
-            consumer.lag.map_or_else(|| "?".to_owned(), seconds),
-            records.unwrap_or_else(|| "?".to_owned()),
+            behind,
+            records,
             format!("{} of {unfinished}", owned.count()),
         ]
     });
@@ -266,6 +279,7 @@ mod tests {
             },
             curve: None,
             worst_consumer: None,
+            has_unknown_lag: false,
             health: Health {
                 level,
                 text: "Text.".to_owned(),

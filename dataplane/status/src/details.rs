@@ -23,9 +23,9 @@ pub async fn describe_stream(
     let histories = recent_histories(sources, std::slice::from_ref(stream)).await;
     let shards = shards(sources, stream, &histories);
     let lags: Vec<_> = readers.lags.iter().collect();
-    let consumers = consumers(&lags, readers.pipes);
+    let consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
-    let (status, problems) = status(sources, stream, &histories, &shards, &consumers, &pipes);
+    let (status, problems) = status(sources, stream, &histories, &shards, &consumers, &pipes).await;
     let scaling = sources.catalog.scaling(stream);
     let may_read = allowed.iter().any(|it| it == Action::GetRecords.name());
     let hottest_keys = hottest_keys(sources, stream, &shards, may_read).await;

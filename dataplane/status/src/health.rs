@@ -13,6 +13,8 @@ use crate::shapes::{
 const THROTTLED_SHARE_MIN: f64 = 0.01;
 /// The load at which a shard without autoscaling needs attention.
 const HIGH_LOAD: f64 = 0.9;
+/// From this share of a shard's load, the advice mentions the key. The console has the same threshold.
+const DOMINANT_KEY_SHARE: f64 = 0.5;
 /// As in the alert `AnabranchConsumerLag`.
 const LAG_MAX: Duration = Duration::from_mins(5);
 /// As in the alert `AnabranchRecordsExpire`.
@@ -24,6 +26,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) retention_hours: u32,
     pub(crate) rates: Rates,
     pub(crate) shards: &'a [ShardStatus],
+    /// The share of the heaviest key in the load of the [`overloaded_shard`]. `None` if it is unknown.
+    pub(crate) hot_key_share: Option<f64>,
     pub(crate) scaling: Option<&'a ScalingReport>,
     pub(crate) consumers: &'a [Consumer],
     pub(crate) pipes: &'a [Pipe],
@@ -57,20 +61,58 @@ pub(crate) fn health(facts: &Facts<'_>, problems: &[Problem]) -> Health {
         };
     }
     let slowest = facts.consumers.iter().filter_map(|it| it.lag);
-    let slowest = slowest.map(|lag| lag.seconds).max();
-    let text = match slowest {
-        Some(seconds) if seconds >= 10 => {
-            let behind = duration(Duration::from_secs(seconds));
+    let slowest = slowest.max_by_key(|lag| (lag.seconds, lag.records));
+    let text = match (unknown_lag(facts), slowest) {
+        (Some(name), _) => format!("The lag of {name} is unknown."),
+        (None, Some(lag)) if lag.records == 0 => "Healthy. No consumer is behind.".to_owned(),
+        (None, Some(lag)) => {
+            let behind = match (lag.seconds, lag.records) {
+                (10.., _) => duration(Duration::from_secs(lag.seconds)),
+                (_, 1) => "1 record".to_owned(),
+                (_, records) => format!("{records} records"),
+            };
             format!("Healthy. The slowest consumer is {behind} behind.")
         }
-        Some(_) => "Healthy. No consumer is behind.".to_owned(),
-        None if facts.rates.incoming_records > 0.0 => "Healthy.".to_owned(),
-        None => "Idle.".to_owned(),
+        (None, None) if facts.rates.incoming_records > 0.0 => "Healthy.".to_owned(),
+        (None, None) => "Idle.".to_owned(),
     };
     Health {
         level: Level::Ok,
         text,
     }
+}
+
+/// The name of a consumer or pipe whose lag is unknown.
+pub(crate) fn unknown_lag<'a>(facts: &Facts<'a>) -> Option<&'a str> {
+    let consumer = facts.consumers.iter().find(|it| it.lag.is_none());
+    let pipe = facts.pipes.iter().find(|it| it.lag.is_none());
+    let consumer = consumer.map(|it| it.consumer_name.as_str());
+    consumer.or(pipe.map(|it| it.pipe_name.as_str()))
+}
+
+fn is_throttled(rates: Rates) -> bool {
+    rates.throttled_records
+        > (rates.incoming_records + rates.throttled_records) * THROTTLED_SHARE_MIN
+}
+
+/// The shard that throttles most. If none does, the one with the highest load.
+fn hottest_shard(rates: Rates, shards: &[ShardStatus]) -> Option<&ShardStatus> {
+    let throttled = |shard: &ShardStatus| {
+        if is_throttled(rates) {
+            shard.rates.throttled_records
+        } else {
+            0.0
+        }
+    };
+    shards.iter().max_by(|one, other| {
+        let by_throttling = throttled(one).total_cmp(&throttled(other));
+        by_throttling.then(one.load.total_cmp(&other.load))
+    })
+}
+
+/// The shard that the advice about the write load is for, if it is at or near its limit.
+pub(crate) fn overloaded_shard(rates: Rates, shards: &[ShardStatus]) -> Option<&ShardStatus> {
+    hottest_shard(rates, shards).filter(|it| is_throttled(rates) || it.load >= HIGH_LOAD)
 }
 
 fn lifecycle(status: StreamStatus) -> Option<Problem> {
@@ -117,10 +159,9 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
 }
 
 fn write_load(facts: &Facts<'_>) -> Option<Problem> {
-    let hottest = facts.shards.iter();
-    let hottest = hottest.max_by(|one, other| one.load.total_cmp(&other.load))?;
+    let hottest = hottest_shard(facts.rates, facts.shards)?;
     let offered = facts.rates.incoming_records + facts.rates.throttled_records;
-    let is_throttled = facts.rates.throttled_records > offered * THROTTLED_SHARE_MIN;
+    let is_throttled = is_throttled(facts.rates);
     let throttled = format!(
         "{} of {} records per second are throttled.",
         whole(facts.rates.throttled_records),
@@ -136,22 +177,10 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
             name: (screen == Screen::Shard).then(|| shard.clone()),
         })
     };
-    let Some(scaling) = facts.scaling else {
-        let advice = "Split the shard, or turn on autoscaling.";
-        return if is_throttled {
-            let text = format!("{shard} has reached its write limit: {throttled}");
-            problem(Level::Error, text, advice, Screen::Shard)
-        } else if hottest.load >= HIGH_LOAD {
-            let text = format!(
-                "{shard} uses {:.0} % of its write limit.",
-                hottest.load * 100.0
-            );
-            problem(Level::Warning, text, advice, Screen::Shard)
-        } else {
-            None
-        };
-    };
-    if !scaling.hot_keys.is_empty() {
+    // Bursts are throttled at an average load below the limit, so a key can fill a shard whose load is lower.
+    let is_filled_by_key =
+        (facts.hot_key_share).is_some_and(|share| share * hottest.load.max(1.0) >= HIGH_LOAD);
+    if is_filled_by_key || facts.scaling.is_some_and(|it| !it.hot_keys.is_empty()) {
         let text = if is_throttled {
             format!("One partition key fills {shard}: {throttled}")
         } else {
@@ -166,6 +195,21 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
         };
         return problem(level, text, advice, Screen::Shard);
     }
+    let Some(scaling) = facts.scaling else {
+        let advice = split_advice(facts.hot_key_share);
+        return if is_throttled {
+            let text = format!("{shard} has reached its write limit: {throttled}");
+            problem(Level::Error, text, advice, Screen::Shard)
+        } else if hottest.load >= HIGH_LOAD {
+            let text = format!(
+                "{shard} uses {:.0} % of its write limit.",
+                hottest.load * 100.0
+            );
+            problem(Level::Warning, text, advice, Screen::Shard)
+        } else {
+            None
+        };
+    };
     if let Some(limit) = &scaling.limited {
         let needed = scaling.recommended_shards;
         let text = format!("The load requires {needed} shards, but a limit is reached.");
@@ -179,6 +223,8 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     if !is_throttled {
         return None;
     }
+    let waiting = scaling.waiting.as_ref();
+    let waiting = waiting.map(|reason| format!("The autoscaler waits: {reason}."));
     let (level, advice) = if scaling.is_paused {
         let advice =
             "The autoscaler is paused. Remove the annotation anabranch.dev/autoscaling-paused.";
@@ -186,15 +232,33 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     } else if scaling.is_dry_run {
         let advice = "The autoscaler makes no changes, because autoscaling.dryRun is set.";
         (Level::Error, advice)
+    } else if let Some(waiting) = &waiting {
+        (Level::Warning, waiting.as_str())
     } else {
-        (Level::Warning, "The autoscaler adds shards within seconds.")
+        (
+            Level::Warning,
+            "The autoscaler adds shards if the load lasts.",
+        )
     };
     let text = format!("The stream has reached its write limit: {throttled}");
     problem(level, text, advice, Screen::Autoscaler)
 }
 
+fn split_advice(hot_key_share: Option<f64>) -> &'static str {
+    match hot_key_share {
+        None => {
+            "Split the shard, or turn on autoscaling. Neither helps if one partition key has the load, which is not known yet."
+        }
+        Some(DOMINANT_KEY_SHARE..) => {
+            "One partition key has most of the load, and a split moves only the other keys. Spread its records over several \
+             partition keys, or split the shard."
+        }
+        Some(_) => "Split the shard, or turn on autoscaling.",
+    }
+}
+
 fn behind(consumer: &Consumer, retention: Duration) -> Option<Problem> {
-    let lag = Duration::from_secs(consumer.lag?.seconds);
+    let lag = Duration::from_secs(consumer.lower_bound().seconds);
     if lag < LAG_MAX {
         return None;
     }
@@ -207,13 +271,21 @@ fn behind(consumer: &Consumer, retention: Duration) -> Option<Problem> {
         (Level::Error, text)
     } else {
         let behind = duration(lag);
-        (Level::Warning, format!("{name} is {behind} behind."))
+        let at_least = if consumer.lag.is_some() {
+            ""
+        } else {
+            "at least "
+        };
+        (
+            Level::Warning,
+            format!("{name} is {at_least}{behind} behind."),
+        )
     };
     let has_worker = consumer.shards.iter().any(|shard| shard.owner.is_some());
     let advice = match consumer.kind {
         ConsumerKind::Application if !has_worker => "No worker has a lease: start one.",
         ConsumerKind::Application | ConsumerKind::FanOut => {
-            "Check its log, and add workers. More shards allow more workers."
+            "Check that its workers run, and read their logs. If they are too slow, add workers: more shards allow more."
         }
         ConsumerKind::Pipe => {
             "Its target is slower than the stream: allow larger batches or more parallelism."
@@ -262,7 +334,7 @@ fn sentence(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shapes::Lag;
+    use crate::shapes::{ConsumerShard, Lag};
 
     fn shard(load: f64) -> ShardStatus {
         ShardStatus {
@@ -285,6 +357,7 @@ mod tests {
                 ..Rates::default()
             },
             shards,
+            hot_key_share: None,
             scaling: None,
             consumers: &[],
             pipes: &[],
@@ -385,5 +458,75 @@ mod tests {
             "Healthy. The slowest consumer is 40 s behind."
         );
         assert_eq!(health(&facts(&[], 0.0), &[]).text, "Healthy.");
+    }
+
+    #[test]
+    fn a_split_is_advised_only_if_it_helps() {
+        let scaling = ScalingReport::default();
+        for (load, share, scaling, advice) in [
+            (3.0, 1.0, None, "Splitting does not help."),
+            (0.4, 1.0, None, "Splitting does not help."),
+            (3.0, 0.4, None, "Splitting does not help."),
+            (3.0, 1.0, Some(&scaling), "Splitting does not help."),
+            (1.2, 0.6, None, "One partition key has most of the load"),
+            (3.0, 0.1, None, "Split the shard, or turn on autoscaling."),
+        ] {
+            let shards = [shard(load)];
+            let facts = Facts {
+                hot_key_share: Some(share),
+                scaling,
+                ..facts(&shards, 100.0)
+            };
+            let problems = problems(&facts);
+            assert!(
+                problems[0].advice.starts_with(advice),
+                "{load} {share} {problems:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_shard_that_throttles_is_named() {
+        let mut bursting = shard(0.3);
+        bursting.shard_id = "shardId-000000000004".to_owned();
+        bursting.rates.throttled_records = 100.0;
+        let shards = [bursting, shard(0.8)];
+        let problems = problems(&facts(&shards, 100.0));
+        assert_eq!(problems[0].name.as_deref(), Some("shardId-000000000004"));
+    }
+
+    #[test]
+    fn no_consumer_is_behind_only_if_no_record_waits() {
+        let shard = |lag| ConsumerShard {
+            shard_id: String::new(),
+            owner: None,
+            renewal: None,
+            lag,
+        };
+        let partly_known = |records, seconds| Consumer {
+            lag: None,
+            shards: vec![shard(Some(Lag { records, seconds })), shard(None)],
+            ..consumer(0)
+        };
+        let current = Consumer {
+            lag: Some(Lag::default()),
+            ..consumer(0)
+        };
+        for (other, expected) in [
+            (current.clone(), "Healthy. No consumer is behind."),
+            (
+                consumer(0),
+                "Healthy. The slowest consumer is 7 records behind.",
+            ),
+            (partly_known(0, 0), "The lag of billing is unknown."),
+            (partly_known(7, 3_000), "billing is at least 50 min behind."),
+        ] {
+            let consumers = [current.clone(), other];
+            let facts = Facts {
+                consumers: &consumers,
+                ..facts(&[], 0.0)
+            };
+            assert_eq!(health(&facts, &problems(&facts)).text, expected);
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::load_sketch::LoadSketch;
-use anabranch_domain::{HashKey, retention};
+use anabranch_domain::{HashKey, ShardId, retention};
 use anabranch_shard_api::{Freshness, ReadFrom, ReadLimits, Reader, ReplicaSelector};
 use futures_util::future::join_all;
 use tokio::time::Instant;
@@ -74,6 +74,20 @@ pub(crate) async fn hottest_keys(
         shard_load,
         keys: hot_keys(sources, stream, shard, &sketch, may_read).await,
     })
+}
+
+/// The share of the heaviest key in the load of an open shard. `None` if too few records are sampled.
+pub(crate) async fn heaviest_share(
+    sources: Sources<'_>,
+    stream: &Stream,
+    status: &ShardStatus,
+) -> Option<f64> {
+    let shard = stream
+        .shards
+        .get(&status.shard_id.parse::<ShardId>().ok()?)?;
+    let sketch = sources.shards.load_sketch(shard, sources.now).await;
+    let sketch = sketch.filter(|sketch| sketch.is_informed(sources.now))?;
+    Some(sketch.heavy_keys().first().map_or(0.0, |key| key.share_low))
 }
 
 /// The partition keys of the newest records, by hash key. Empty if the shard does not respond.

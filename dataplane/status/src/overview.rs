@@ -4,11 +4,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_consumers::{ConsumerLag, ShardLag};
+use anabranch_consumers::{ConsumerLag, Kind, ShardLag};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{LoadPeriod, Resolution, ShardUid};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
 
-use crate::health::{Facts, health, problems};
+use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
+use crate::hot_keys::heaviest_share;
 use crate::shapes::{
     Consumer, ConsumerKind, ConsumerShard, Lag, Pipe, Problem, ShardStatus, StreamStatus,
     WorstConsumer,
@@ -18,6 +20,8 @@ use crate::{Readers, Sources, open_shards, traffic};
 /// The length of the curves, and of their steps.
 const CURVE_STEP: Duration = Duration::from_secs(15);
 const CURVE_STEPS: usize = 40;
+/// Streams whose overloaded shards are asked at the same time.
+const CONCURRENCY: usize = 32;
 
 /// The traffic of shards, by shard.
 pub(crate) type Histories = HashMap<ShardUid, Vec<LoadPeriod>>;
@@ -31,16 +35,21 @@ pub async fn list_streams(
     let histories = recent_histories(sources, streams).await;
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
+    let (histories, lags, pipes) = (&histories, &lags, &pipes);
     let statuses = streams.iter().map(|stream| {
-        let name = stream.name.as_str();
-        let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
-        let lags = lags.get(name).map_or(&[][..], Vec::as_slice);
-        let consumers = consumers(lags, &pipes);
-        let shards = shards(sources, stream, &histories);
-        let (status, _) = status(sources, stream, &histories, &shards, &consumers, &pipes);
-        status
+        let status = async move {
+            let name = stream.name.as_str();
+            let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
+            let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice));
+            let shards = shards(sources, stream, histories);
+            status(sources, stream, histories, &shards, &consumers, &pipes)
+                .await
+                .0
+        };
+        status.boxed()
     });
-    statuses.collect()
+    let statuses: Vec<_> = statuses.collect();
+    stream::iter(statuses).buffered(CONCURRENCY).collect().await
 }
 
 fn cloned(pipes: &Vec<&Pipe>) -> Vec<Pipe> {
@@ -97,7 +106,7 @@ pub(crate) fn shards(
 }
 
 /// The status of a stream, and all its problems.
-pub(crate) fn status(
+pub(crate) async fn status(
     sources: Sources<'_>,
     stream: &Stream,
     histories: &Histories,
@@ -111,7 +120,12 @@ pub(crate) fn status(
     let counts = traffic::sum(&periods, traffic::last_minute(sources.now));
     let rates = traffic::rates(counts, traffic::counted_time(stream.created, sources.now));
     let scaling = sources.catalog.scaling(stream);
+    let hot_key_share = match overloaded_shard(rates, shards) {
+        Some(shard) => heaviest_share(sources, stream, shard).await,
+        None => None,
+    };
     let facts = Facts {
+        hot_key_share,
         status: stream.status,
         retention_hours: stream.retention_hours,
         rates,
@@ -123,6 +137,8 @@ pub(crate) fn status(
     let problems = problems(&facts);
     let worst = consumers.iter().filter_map(|it| Some((it, it.lag?)));
     let worst = worst.max_by_key(|(_, lag)| (lag.seconds, lag.records));
+    let has_unknown_lag = unknown_lag(&facts).is_some();
+    let worst = worst.filter(|(_, lag)| lag.records > 0 || !has_unknown_lag);
     let steps = u32::try_from(CURVE_STEPS).unwrap_or(u32::MAX);
     let start = Resolution::FiveSeconds.start_of(sources.now.minus(CURVE_STEP * steps));
     let status = StreamStatus {
@@ -136,31 +152,30 @@ pub(crate) fn status(
             consumer_name: consumer.consumer_name.clone(),
             lag,
         }),
+        has_unknown_lag,
         health: health(&facts, &problems),
     };
     (status, problems)
 }
 
 /// The consumers with these lags, the slowest first.
-pub fn consumers(lags: &[&ConsumerLag], pipes: &[Pipe]) -> Vec<Consumer> {
-    let consumers = lags.iter().map(|lag| {
-        let is_pipe = pipes.iter().any(|pipe| pipe.pipe_name == lag.consumer);
-        Consumer {
-            consumer_name: lag.consumer.clone(),
-            kind: if is_pipe {
-                ConsumerKind::Pipe
-            } else if lag.is_fan_out {
-                ConsumerKind::FanOut
-            } else {
-                ConsumerKind::Application
-            },
-            stream_name: lag.stream.as_ref().map(|name| name.as_str().to_owned()),
-            lag: lag.total().map(shape),
-            shards: lag.shards.iter().map(shard).collect(),
-        }
+pub fn consumers(lags: &[&ConsumerLag]) -> Vec<Consumer> {
+    let consumers = lags.iter().map(|lag| Consumer {
+        consumer_name: lag.consumer.clone(),
+        kind: match lag.kind {
+            Kind::LeaseTable => ConsumerKind::Application,
+            Kind::FanOut => ConsumerKind::FanOut,
+            Kind::Pipe => ConsumerKind::Pipe,
+        },
+        stream_name: lag.stream.as_ref().map(|name| name.as_str().to_owned()),
+        lag: lag.total().map(shape),
+        shards: lag.shards.iter().map(shard).collect(),
     });
     let mut consumers: Vec<_> = consumers.collect();
-    consumers.sort_by_key(|it| std::cmp::Reverse(it.lag.map(|lag| (lag.seconds, lag.records))));
+    consumers.sort_by_cached_key(|it| {
+        let known = it.lower_bound();
+        std::cmp::Reverse((known.seconds, known.records, it.lag.is_none()))
+    });
     consumers
 }
 

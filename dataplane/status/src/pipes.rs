@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use anabranch_consumers::ConsumerLag;
+use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::Timestamp;
 use anabranch_wire::pipe_state::{
     HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
@@ -43,7 +43,12 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             .and_then(|lease| lease.as_ref()?.owner.as_deref());
         let has_worker = owner.is_some_and(|owner| workers.contains(owner));
         let is_paused = entries.contains_key(&format!("{PAUSED}{name}"));
-        let lag = lags.iter().find(|it| it.consumer == name);
+        let lag = lags.iter().find(|it| {
+            let stream = it.stream.as_ref();
+            it.kind == Kind::Pipe
+                && it.consumer == name
+                && stream.is_some_and(|stream| stream.as_str() == health.stream)
+        });
         let (level, state) = if let Err(error) = &lease {
             (Level::Error, error.to_string())
         } else if has_worker {

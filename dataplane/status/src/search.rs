@@ -1,6 +1,6 @@
 //! Searches the records of a stream, in the order of their arrival over all shards.
 //!
-//! One call searches for about a second, and returns a cursor to continue. It reads from any replica and counts against no
+//! One call searches for about half a second, and returns a cursor to continue. It reads from any replica and counts against no
 //! limit of a shard, so consumers do not notice it.
 
 mod cursor;
@@ -13,14 +13,15 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::sequence_number::ClientSequenceNumber;
-use anabranch_domain::{SequenceNumber, ShardId, Timestamp, retention};
+use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp, retention};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ReplicaSelector, ShardClient,
 };
 use bytes::Bytes;
 use cursor::Place;
-use decoded::{Decoded, decode};
+use decoded::{Decoded, Part, Parts, UNPACKED_BYTES_MAX, decode};
 use futures_util::future::join_all;
+use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -29,15 +30,15 @@ use crate::Sources;
 use crate::shapes::{FoundRecord, SearchOutput};
 
 /// How long one call searches.
-const TIME_MAX: Duration = Duration::from_secs(1);
+const TIME_MAX: Duration = Duration::from_millis(500);
 /// Bytes of records in memory, over all shards.
-const BUFFER_BYTES: usize = 64 << 20;
+const BUFFER_BYTES: usize = 16 << 20;
 const BATCH_RECORDS: usize = 2_000;
-const BATCH_BYTES_MIN: usize = 256 << 10;
+const BATCH_BYTES_MIN: usize = 16 << 10;
 const RECORDS_DEFAULT: usize = 50;
 const RECORDS_MAX: usize = 1_000;
-/// Larger data is returned in part.
-const DATA_BYTES_MAX: usize = 64 << 10;
+/// A response ends with the record that brings its data and keys to this size.
+const RESPONSE_BYTES_MAX: usize = 8 << 20;
 
 /// What to search for, and where.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -77,6 +78,8 @@ struct Source<'a> {
     from: ReadFrom,
     /// The ordinal of the next record, as soon as it is known.
     next_ordinal: Option<u64>,
+    /// The ordinal of an aggregated record at which a call ended, and how many of its user records are searched.
+    begun: Option<(u64, usize)>,
     queue: VecDeque<QueuedRecord>,
     /// Whether everything up to the end of the shard is in the queue.
     is_at_end: bool,
@@ -88,12 +91,20 @@ struct QueuedRecord {
     ordinal: u64,
     arrival: Timestamp,
     partition_key: Option<Bytes>,
+    explicit_hash_key: Option<HashKey>,
     data: Bytes,
 }
 
-struct Filter {
+/// One call of a search.
+struct Page {
     partition_key: Option<String>,
-    contains: Option<String>,
+    contains: Finder<'static>,
+    limit: usize,
+    deadline: Instant,
+    /// A call searches something however long its reads take, so that a search always ends.
+    has_begun: bool,
+    response_bytes: usize,
+    output: SearchOutput,
 }
 
 /// Searches `stream`. All shards together have `limit` results.
@@ -104,32 +115,29 @@ pub async fn search(
 ) -> Result<SearchOutput, SearchError> {
     let limit = input.limit.unwrap_or(RECORDS_DEFAULT).clamp(1, RECORDS_MAX);
     let mut searched = open(sources, stream, &input).await?;
-    let filter = Filter {
-        partition_key: input.partition_key.filter(|key| !key.is_empty()),
-        contains: input.contains.filter(|text| !text.is_empty()),
-    };
     let limits = ReadLimits {
         records_max: BATCH_RECORDS,
         bytes_max: (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN),
         horizon: retention::trim_horizon(sources.now, stream.retention_hours),
     };
-    let mut output = SearchOutput {
-        records: Vec::new(),
-        searched_records: 0,
-        searched_bytes: 0,
-        remaining_records: 0,
-        reached_at: None,
-        cursor: String::new(),
-        is_at_end: false,
+    let mut page = Page {
+        partition_key: input.partition_key.filter(|key| !key.is_empty()),
+        contains: Finder::new(&input.contains.unwrap_or_default()).into_owned(),
+        limit,
+        deadline: Instant::now() + TIME_MAX,
+        has_begun: false,
+        response_bytes: 0,
+        output: SearchOutput::default(),
     };
-    let deadline = Instant::now() + TIME_MAX;
-    while output.records.len() < limit && Instant::now() < deadline {
+    loop {
         fill(sources.shards, stream, &mut searched, limits).await?;
-        if searched.iter().all(Source::is_finished) {
+        merge(&mut searched, &mut page);
+        page.has_begun = true;
+        if page.is_full() || searched.iter().all(Source::is_finished) {
             break;
         }
-        merge(&mut searched, &filter, limit, &mut output);
     }
+    let mut output = page.output;
     output.is_at_end = searched.iter().all(Source::is_finished);
     output.remaining_records = searched.iter().map(Source::remaining).sum();
     let places = searched
@@ -186,6 +194,10 @@ fn continued<'a>(
             ..Source::new(shard, ReadFrom::TrimHorizon)
         },
         Some(Place::Next(ordinal)) => Source::new(shard, ReadFrom::Ordinal(*ordinal)),
+        Some(Place::Within(ordinal, parts)) => Source {
+            begun: Some((*ordinal, *parts)),
+            ..Source::new(shard, ReadFrom::Ordinal(*ordinal))
+        },
         None => Source::new(shard, ReadFrom::TrimHorizon),
     });
     sources.collect()
@@ -250,31 +262,36 @@ async fn fill(
     join_all(reads).await.into_iter().collect()
 }
 
-/// Examines the queued records by arrival, until a shard needs more of them or enough are found.
-fn merge(sources: &mut [Source<'_>], filter: &Filter, limit: usize, output: &mut SearchOutput) {
+/// Examines the queued records by arrival, until a shard needs more of them or the page is full.
+fn merge(sources: &mut [Source<'_>], page: &mut Page) {
     let fronts = sources.iter().enumerate();
     let fronts = fronts.filter_map(|(index, source)| {
         let front = source.queue.front()?;
         Some(Reverse((front.arrival, index)))
     });
     let mut fronts: BinaryHeap<_> = fronts.collect();
-    while output.records.len() < limit
+    while !page.is_full()
         && let Some(Reverse((_, index))) = fronts.pop()
     {
         let source = &mut sources[index];
         let Some(record) = source.queue.pop_front() else {
             continue;
         };
-        output.searched_records += 1;
-        output.searched_bytes += record.data.len() as u64;
-        output.reached_at = Some(record.arrival.as_millis());
+        let begun = source
+            .begun
+            .take()
+            .filter(|(ordinal, _)| *ordinal == record.ordinal);
+        if let Some(parts) =
+            page.examine(source.shard, &record, begun.map_or(0, |(_, parts)| parts))
+        {
+            source.begun = Some((record.ordinal, parts));
+            source.queue.push_front(record);
+            break;
+        }
+        page.output.searched_records += 1;
+        page.output.searched_bytes += record.data.len() as u64;
+        page.output.reached_at = Some(record.arrival.as_millis());
         source.next_ordinal = Some(record.ordinal + 1);
-        let found = decode(&record.data);
-        let found = found.filter(|decoded| filter.matches(&record, decoded));
-        let shard = source.shard;
-        output
-            .records
-            .extend(found.map(|it| shape(shard, &record, it)));
         match source.queue.front() {
             Some(next) => fronts.push(Reverse((next.arrival, index))),
             None if source.is_at_end => {}
@@ -283,32 +300,61 @@ fn merge(sources: &mut [Source<'_>], filter: &Filter, limit: usize, output: &mut
     }
 }
 
-impl Filter {
-    fn matches(&self, record: &QueuedRecord, decoded: &Decoded) -> bool {
-        let own = record.partition_key.as_deref();
-        let key = decoded.partition_key.as_deref().map(str::as_bytes).or(own);
-        let wanted = self.partition_key.as_deref().map(str::as_bytes);
-        let has_key = wanted.is_none() || wanted == key;
-        let contains = |text: &String| memchr::memmem::find(&decoded.data, text.as_bytes());
-        has_key && (self.contains.as_ref()).is_none_or(|text| contains(text).is_some())
+impl Page {
+    fn is_full(&self) -> bool {
+        self.output.records.len() >= self.limit
+            || self.response_bytes >= RESPONSE_BYTES_MAX
+            || (self.has_begun && Instant::now() >= self.deadline)
+    }
+
+    /// Searches the user records of `record`, without the first `skipped`. If the page is full before the last one, returns how
+    /// many are searched.
+    fn examine(&mut self, shard: &Shard, record: &QueuedRecord, skipped: usize) -> Option<usize> {
+        let parts = Parts::of(&record.data);
+        self.output.incomplete_records += u64::from(matches!(parts, Parts::Oversize(_)));
+        for (index, part) in parts.all().enumerate().skip(skipped) {
+            if index > skipped && self.is_full() {
+                return Some(index);
+            }
+            self.has_begun = true;
+            let key = part.partition_key.map(str::as_bytes);
+            let key = key.or(record.partition_key.as_deref());
+            if (self.partition_key.as_ref()).is_some_and(|wanted| Some(wanted.as_bytes()) != key) {
+                continue;
+            }
+            let decoded = decode(&part.data, &self.contains, UNPACKED_BYTES_MAX);
+            if decoded.has_text {
+                self.response_bytes += decoded.shown.len() + key.map_or(0, <[u8]>::len);
+                self.output
+                    .records
+                    .push(shape(shard, record, &part, &decoded));
+            } else if decoded.is_incomplete {
+                self.output.incomplete_records += 1;
+            }
+        }
+        None
     }
 }
 
-fn shape(shard: &Shard, record: &QueuedRecord, decoded: Decoded) -> FoundRecord {
+fn shape(shard: &Shard, record: &QueuedRecord, part: &Part<'_>, decoded: &Decoded) -> FoundRecord {
     let number = SequenceNumber::record(shard.created, shard.id, record.ordinal, record.arrival);
     let own = record.partition_key.as_deref();
     let own = own.map(|key| String::from_utf8_lossy(key).into_owned());
-    let shown = &decoded.data[..decoded.data.len().min(DATA_BYTES_MAX)];
+    let encodings = [
+        part.sub_sequence_number.map(|_| "KPL"),
+        decoded.is_zipped.then_some("gzip"),
+    ];
     FoundRecord {
         shard_id: shard.id.to_string(),
         sequence_number: number.to_string(),
-        sub_sequence_number: decoded.sub_sequence_number,
-        partition_key: decoded.partition_key.or(own),
+        sub_sequence_number: part.sub_sequence_number,
+        partition_key: part.partition_key.map(str::to_owned).or(own),
+        explicit_hash_key: record.explicit_hash_key.map(|key| key.to_string()),
         arrived_at: record.arrival.as_millis(),
-        size: decoded.data.len() as u64,
-        data: base64_simd::STANDARD.encode_to_string(shown),
-        is_truncated: shown.len() < decoded.data.len(),
-        encodings: decoded.encodings.iter().map(ToString::to_string).collect(),
+        size: decoded.size,
+        data: base64_simd::STANDARD.encode_to_string(&decoded.shown),
+        is_truncated: (decoded.shown.len() as u64) < decoded.size,
+        encodings: encodings.into_iter().flatten().map(str::to_owned).collect(),
     }
 }
 
@@ -321,6 +367,7 @@ impl<'a> Source<'a> {
                 ReadFrom::Ordinal(ordinal) => Some(ordinal),
                 _ => None,
             },
+            begun: None,
             queue: VecDeque::new(),
             is_at_end: false,
             unread: 0,
@@ -341,6 +388,7 @@ impl<'a> Source<'a> {
             ordinal: record.ordinal,
             arrival: record.arrival,
             partition_key: record.partition_key.map(|it| record.share(it.as_bytes())),
+            explicit_hash_key: record.explicit_hash_key,
             data: record.share(record.data),
         }));
     }
@@ -359,6 +407,10 @@ impl<'a> Source<'a> {
             return Place::Finished;
         }
         let queued = self.queue.front().map(|record| record.ordinal);
-        Place::Next(queued.or(self.next_ordinal).unwrap_or(0))
+        let next = queued.or(self.next_ordinal).unwrap_or(0);
+        match self.begun {
+            Some((ordinal, parts)) if ordinal == next => Place::Within(ordinal, parts),
+            _ => Place::Next(next),
+        }
     }
 }

@@ -71,6 +71,8 @@ pub struct Curve {
     pub start: u64,
     pub step: u64,
     pub incoming_bytes: Vec<u64>,
+    #[serde(default)]
+    pub incoming_records: Vec<u64>,
     pub outgoing_bytes: Vec<u64>,
     pub throttled_records: Vec<u64>,
 }
@@ -87,7 +89,11 @@ pub struct StreamStatus {
     pub rates: Rates,
     /// `None` without traffic.
     pub curve: Option<Curve>,
+    /// Among the consumers with a known lag. `None` if none of them is behind and the lag of another is unknown.
     pub worst_consumer: Option<WorstConsumer>,
+    /// Whether the lag of a consumer is unknown.
+    #[serde(default)]
+    pub has_unknown_lag: bool,
     pub health: Health,
 }
 
@@ -169,8 +175,22 @@ pub struct Consumer {
     pub consumer_name: String,
     pub kind: ConsumerKind,
     pub stream_name: Option<String>,
+    /// `None` if it is unknown in one of the shards.
     pub lag: Option<Lag>,
     pub shards: Vec<ConsumerShard>,
+}
+
+impl Consumer {
+    /// The lag in the shards in which it is known.
+    pub fn lower_bound(&self) -> Lag {
+        self.lag.unwrap_or_else(|| {
+            let known = self.shards.iter().filter_map(|shard| shard.lag);
+            known.fold(Lag::default(), |total, lag| Lag {
+                records: total.records + lag.records,
+                seconds: total.seconds.max(lag.seconds),
+            })
+        })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -309,6 +329,7 @@ pub struct ShardDetails {
 #[serde(rename_all = "PascalCase")]
 pub struct Replica {
     pub pod_name: String,
+    /// False for all replicas if the leader is unknown.
     pub is_leader: bool,
 }
 
@@ -351,13 +372,16 @@ pub struct Merge {
 }
 
 /// The records of a stream that match a filter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SearchOutput {
     /// In the order of their arrival.
     pub records: Vec<FoundRecord>,
     pub searched_records: u64,
     pub searched_bytes: u64,
+    /// Records that expand too far to be searched to their ends, and may match.
+    #[serde(default)]
+    pub incomplete_records: u64,
     /// Records behind those that were searched.
     pub remaining_records: u64,
     /// When the last searched record arrived.
@@ -375,8 +399,10 @@ pub struct FoundRecord {
     /// The place in a record of the Kinesis Producer Library.
     pub sub_sequence_number: Option<u64>,
     pub partition_key: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explicit_hash_key: Option<String>,
     pub arrived_at: u64,
-    /// The size of the decoded data in bytes.
+    /// The size of the decoded data in bytes, as far as it was searched.
     pub size: u64,
     /// The beginning of the decoded data, as base64.
     pub data: String,

@@ -83,6 +83,7 @@ pub(crate) fn curve<'a>(
         start: start.as_millis(),
         step: step.as_secs() * 1_000,
         incoming_bytes: series(|it| it.accepted_bytes),
+        incoming_records: series(|it| it.accepted_records),
         outgoing_bytes: series(|it| it.read_bytes),
         throttled_records: series(|it| it.refused_records),
     })

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use anabranch_consumers::{Lease, PIPE_POSITIONS};
+use anabranch_consumers::{Lease, ListedLease, PIPE_POSITIONS};
 use anabranch_domain::Timestamp;
 use anabranch_shard_api::{StateError, StateResponse};
 use anabranch_state::{Change, Executed, Values};
+use anabranch_wire::pipe_state::{HEALTH, LEASES, PipeLease, StoredPipeHealth};
 use anabranch_wire::versioned_json::decode;
 use bytes::Bytes;
 use memchr::memmem;
+use serde::de::DeserializeOwned;
 
 use crate::stored_keys::{self, StoredKey};
 
@@ -22,10 +24,12 @@ pub(crate) fn leases(values: &Values) -> Result<Executed, StateError> {
         .filter_map(|(key, value)| match stored_keys::parse(key)? {
             // Each form of a lease has a checkpoint. Other items need no parser.
             StoredKey::Item { table } if memmem::find(value, b"heckpoint").is_some() => {
-                Lease::of_item(table, &serde_json::from_slice(value).ok()?)
+                Lease::of_item(table, &serde_json::from_slice(value).ok()?).map(ListedLease::from)
             }
-            StoredKey::Position => position(value),
-            StoredKey::PipeEntry { name } if name.starts_with(PIPE_POSITIONS) => position(value),
+            StoredKey::Position => position(value).map(ListedLease::from),
+            StoredKey::PipeEntry { name } if name.starts_with(PIPE_POSITIONS) => {
+                of_pipe(position(value)?, values)
+            }
             StoredKey::Definition { .. } | StoredKey::Item { .. } | StoredKey::PipeEntry { .. } => {
                 None
             }
@@ -33,6 +37,26 @@ pub(crate) fn leases(values: &Values) -> Result<Executed, StateError> {
     let body = serde_json::to_vec(&leases.collect::<Vec<_>>());
     let body = body.map_err(|error| StateError::Failed(error.to_string()))?;
     Ok(executed(body.into(), Vec::new()))
+}
+
+/// Adds the start of the pipe. `None` if the pipe reads another stream by now.
+fn of_pipe(lease: Lease, values: &Values) -> Option<ListedLease> {
+    let pipe = &lease.application;
+    let (stream, _) = lease.shard()?;
+    let health: Option<StoredPipeHealth> = pipe_entry(&format!("{HEALTH}{pipe}"), values);
+    if health.is_some_and(|health| Some(health.stream.as_str()) != stream) {
+        return None;
+    }
+    let pipe_lease: Option<PipeLease> = pipe_entry(&format!("{LEASES}{pipe}"), values);
+    Some(ListedLease {
+        lease,
+        pipe_start: Some(pipe_lease.map(|it| it.start).unwrap_or_default()),
+    })
+}
+
+fn pipe_entry<T: DeserializeOwned>(name: &str, values: &Values) -> Option<T> {
+    let stored = values.get(&stored_keys::pipe_entry(name))?;
+    decode(name, &serde_json::from_slice(stored).ok()?).ok()
 }
 
 /// Stores the positions in `body`, and removes very old ones.

@@ -4,7 +4,7 @@
 //! Replaces the leases of the application by one for each shard that was open at the new position. The library creates
 //! the leases of their child shards itself when it has finished the parents.
 
-use anabranch_consumers::{Application, applications, leases, select_stream};
+use anabranch_consumers::{Application, Kind, applications, leases, select_stream};
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::lineage::ShardFilter;
@@ -55,7 +55,7 @@ pub(super) async fn reset(
     let leases = leases(&snapshot, &*services.states).await;
     let leases = leases.map_err(|error| unavailable(&error))?;
     let mut candidates = applications(&snapshot, &leases);
-    candidates.retain(|it| it.name == name && !it.is_fan_out());
+    candidates.retain(|it| it.name == name && it.kind == Kind::LeaseTable);
     if candidates.is_empty() {
         let message = format!("Consumer {name} has no leases.");
         return Err(ApiError::new(ErrorKind::ResourceNotFoundException, message));

@@ -7,7 +7,7 @@ use anabranch_status::shapes::ConsumerList;
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
 
-use super::{find_stream, parse, pipes};
+use super::{find_stream, parse};
 use crate::request::authorize;
 use crate::services::Services;
 
@@ -43,9 +43,8 @@ pub(super) async fn list(
         None => input.stream_name.is_none() && caller.is_unlimited_in(snapshot.account.id),
     };
     let visible: Vec<&ConsumerLag> = lags.iter().filter(is_visible).collect();
-    let pipes = pipes::all(services, &[]).await?;
     Ok(ConsumerList {
-        consumers: anabranch_status::consumers(&visible, &pipes),
+        consumers: anabranch_status::consumers(&visible),
     })
 }
 

@@ -1,60 +1,128 @@
 //! Takes the data of a record apart: records of the Kinesis Producer Library, and gzip. Pure.
+//!
+//! **Invariant:** the memory that it needs does not depend on how far the data expands.
 
 use std::io::Read as _;
 
 use anabranch_wire::{Aggregate, Blob};
 use bytes::Bytes;
-use flate2::read::MultiGzDecoder;
+use flate2::bufread::MultiGzDecoder;
+use memchr::memmem::Finder;
 
-/// Compressed data is read up to this size.
-const UNPACKED_BYTES_MAX: u64 = 1 << 20;
+/// Compressed data is searched up to this size.
+pub(super) const UNPACKED_BYTES_MAX: u64 = 32 << 20;
+/// Larger data is returned in part.
+const SHOWN_BYTES_MAX: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
+/// An aggregate with more records and keys is searched as one record.
+const AGGREGATE_ENTRIES_MAX: usize = 200_000;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
-/// What a record contains.
-pub(super) struct Decoded {
+/// The user records in a record: usually one.
+pub(super) enum Parts {
+    Single(Bytes),
+    Aggregated(Aggregate),
+    /// An aggregate that is too large to take apart.
+    Oversize(Bytes),
+}
+
+/// A user record.
+pub(super) struct Part<'a> {
     /// The place in a record of the Kinesis Producer Library.
     pub(super) sub_sequence_number: Option<u64>,
     /// The key in a record of the Kinesis Producer Library.
-    pub(super) partition_key: Option<String>,
+    pub(super) partition_key: Option<&'a str>,
     pub(super) data: Bytes,
-    pub(super) encodings: Vec<&'static str>,
 }
 
-/// The records in `data`: usually one.
-pub(super) fn decode(data: &Bytes) -> impl Iterator<Item = Decoded> {
-    let packed = Aggregate::parse(&Blob(data.clone()));
-    let (single, packed) = match packed {
-        Some(packed) => (None, Some(packed)),
-        None => (Some(unzip(data.clone(), Vec::new())), None),
-    };
-    let packed = packed.into_iter().flat_map(|packed| {
-        let keys = packed.partition_keys().map(|key| key.map(str::to_owned));
-        let records = keys.zip(packed.records()).zip(0..);
-        let records = records.map(|((partition_key, data), number)| Decoded {
-            sub_sequence_number: Some(number),
-            partition_key,
-            ..unzip(data.0, vec!["KPL"])
+/// What the data of a user record contains.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Decoded {
+    /// The first bytes.
+    pub(super) shown: Bytes,
+    /// The bytes that were searched.
+    pub(super) size: u64,
+    pub(super) is_zipped: bool,
+    pub(super) has_text: bool,
+    /// Whether the data has more than `size` bytes.
+    pub(super) is_incomplete: bool,
+}
+
+impl Parts {
+    pub(super) fn of(data: &Bytes) -> Self {
+        if Aggregate::has_more_entries(data, AGGREGATE_ENTRIES_MAX) {
+            return Self::Oversize(data.clone());
+        }
+        let aggregate = Aggregate::parse(&Blob(data.clone()));
+        aggregate.map_or_else(|| Self::Single(data.clone()), Self::Aggregated)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = Part<'_>> {
+        let (single, aggregate) = match self {
+            Self::Single(data) | Self::Oversize(data) => (Some(data), None),
+            Self::Aggregated(aggregate) => (None, Some(aggregate)),
+        };
+        let single = single.map(|data| Part {
+            sub_sequence_number: None,
+            partition_key: None,
+            data: data.clone(),
         });
-        records.collect::<Vec<_>>()
-    });
-    single.into_iter().chain(packed)
+        let aggregated = aggregate.into_iter().flat_map(|aggregate| {
+            let records = aggregate.partition_keys().zip(aggregate.records()).zip(0..);
+            records.map(|((partition_key, data), number)| Part {
+                sub_sequence_number: Some(number),
+                partition_key,
+                data: data.0,
+            })
+        });
+        single.into_iter().chain(aggregated)
+    }
 }
 
-fn unzip(data: Bytes, mut encodings: Vec<&'static str>) -> Decoded {
-    let mut unpacked = Vec::new();
-    let is_zipped = data.starts_with(&GZIP_MAGIC) && {
-        let reader = MultiGzDecoder::new(&*data).take(UNPACKED_BYTES_MAX);
-        { reader }.read_to_end(&mut unpacked).is_ok()
-    };
-    if is_zipped {
-        encodings.push("gzip");
+/// Searches `data` for `text`. If it is gzip, searches what it expands to, up to `bytes_max`.
+pub(super) fn decode(data: &Bytes, text: &Finder<'_>, bytes_max: u64) -> Decoded {
+    let unzipped = data
+        .starts_with(&GZIP_MAGIC)
+        .then(|| unzip(data, text, bytes_max));
+    unzipped.flatten().unwrap_or_else(|| Decoded {
+        shown: data.slice(..data.len().min(SHOWN_BYTES_MAX)),
+        size: data.len() as u64,
+        is_zipped: false,
+        has_text: text.find(data).is_some(),
+        is_incomplete: false,
+    })
+}
+
+/// `None` if the data is not valid gzip.
+fn unzip(data: &[u8], text: &Finder<'_>, bytes_max: u64) -> Option<Decoded> {
+    let mut reader = MultiGzDecoder::new(data).take(bytes_max);
+    let (mut shown, mut window) = (Vec::new(), Vec::new());
+    let (mut size, mut has_text) = (0, text.needle().is_empty());
+    // A match can begin in the previous chunk. Chunks are longer than this overlap, so no byte is searched more than twice.
+    let overlap = text.needle().len().saturating_sub(1);
+    let chunk_bytes = CHUNK_BYTES.max(overlap) as u64;
+    loop {
+        let kept = window.len();
+        let read = (&mut reader)
+            .take(chunk_bytes)
+            .read_to_end(&mut window)
+            .ok()?;
+        if read == 0 {
+            break;
+        }
+        size += read as u64;
+        shown.extend_from_slice(&window[kept..][..read.min(SHOWN_BYTES_MAX - shown.len())]);
+        has_text = has_text || text.find(&window).is_some();
+        window.drain(..window.len().saturating_sub(overlap));
     }
-    Decoded {
-        sub_sequence_number: None,
-        partition_key: None,
-        data: if is_zipped { unpacked.into() } else { data },
-        encodings,
-    }
+    let is_incomplete = size == bytes_max && reader.into_inner().read(&mut [0]).ok()? > 0;
+    Some(Decoded {
+        shown: shown.into(),
+        size,
+        is_zipped: true,
+        has_text,
+        is_incomplete,
+    })
 }
 
 #[cfg(test)]
@@ -65,27 +133,40 @@ mod tests {
 
     use super::*;
 
+    fn zip(data: &[u8]) -> Bytes {
+        let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(data).expect("in memory");
+        encoder.finish().expect("in memory").into()
+    }
+
     #[test]
     fn compressed_data_is_unpacked_and_other_data_stays() {
-        let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        encoder.write_all(b"{\"id\":1}").expect("in memory");
-        let zipped = Bytes::from(encoder.finish().expect("in memory"));
+        let (text, zipped) = (Bytes::from_static(b"text"), zip(b"text"));
         let broken = zipped.slice(..12);
-        for (data, expected, encodings) in [
-            (zipped, Bytes::from_static(b"{\"id\":1}"), vec!["gzip"]),
-            (broken.clone(), broken, vec![]),
-            (
-                Bytes::from_static(b"text"),
-                Bytes::from_static(b"text"),
-                vec![],
-            ),
+        for (data, expected, is_zipped) in [
+            (&zipped, &text, true),
+            (&broken, &broken, false),
+            (&text, &text, false),
         ] {
-            let decoded: Vec<_> = decode(&data).collect();
-            assert_eq!(decoded.len(), 1);
-            assert_eq!(
-                (&decoded[0].data, &decoded[0].encodings),
-                (&expected, &encodings)
-            );
+            let decoded = decode(data, &Finder::new(""), UNPACKED_BYTES_MAX);
+            assert_eq!((&decoded.shown, decoded.is_zipped), (expected, is_zipped));
+            assert!(decoded.has_text && !decoded.is_incomplete);
+        }
+    }
+
+    #[test]
+    fn a_text_is_found_across_chunks_and_up_to_the_limit() {
+        let data = [&vec![b' '; 2 * CHUNK_BYTES - 3][..], b"needle"].concat();
+        let (size, zipped) = (data.len() as u64, zip(&data));
+        for (bytes_max, is_complete) in [(size + 1, true), (size, true), (size - 1, false)] {
+            let expected = Decoded {
+                shown: data[..SHOWN_BYTES_MAX].to_vec().into(),
+                size: size.min(bytes_max),
+                is_zipped: true,
+                has_text: is_complete,
+                is_incomplete: !is_complete,
+            };
+            assert_eq!(decode(&zipped, &Finder::new("needle"), bytes_max), expected);
         }
     }
 }

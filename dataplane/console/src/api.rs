@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use anabranch_gateway::is_read_only;
-use anabranch_wire::{ApiError, Codec, ErrorKind};
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use anabranch_gateway::{AuditedCall, is_read_only};
+use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
+use axum::extract::{Path, Request, State};
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use flate2::Compression;
@@ -24,15 +25,24 @@ pub(crate) async fn call(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    if let Err(refusal) = check_origin(&headers) {
-        return refused(&refusal);
-    }
-    let Some(caller) = state.caller(&headers).await else {
-        return StatusCode::UNAUTHORIZED.into_response();
+    let caller = match state.caller(&headers).await {
+        Ok(Some(caller)) => caller,
+        Ok(None) => return StatusCode::UNAUTHORIZED.into_response(),
+        Err(error) => return refused(&error),
     };
     if state.console.is_read_only && !is_read_only(&operation) {
         let message = "The console is read-only on this server (--console read-only).";
-        return refused(&ApiError::new(ErrorKind::AccessDeniedException, message));
+        let denial = ApiError::new(ErrorKind::AccessDeniedException, message);
+        let permission = match Action::from_name(&operation) {
+            Some(action) => action.permission().to_owned(),
+            None => format!(
+                "anabranch:{}",
+                &operation[..operation.floor_char_boundary(64)]
+            ),
+        };
+        // Without the request, which can be a record.
+        AuditedCall::begin(caller.user_arn().as_str(), &permission, b"").end(Some(&denial));
+        return refused(&denial);
     }
     match state.console.gateway.call(&caller, &operation, &body).await {
         Ok(output) => succeeded(&headers, output),
@@ -52,13 +62,23 @@ fn succeeded(request: &HeaderMap, output: Bytes) -> Response {
     (headers, output).into_response()
 }
 
-/// Refuses requests of other sites.
-pub(crate) fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
-    if headers.contains_key(OWN_HEADER) {
-        return Ok(());
+/// Denies requests of other sites.
+pub(crate) async fn guard(
+    State(state): State<Arc<crate::State>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (console, headers) = (&state.console, request.headers());
+    let is_anonymous = console.gateway.authenticator.anonymous_caller().is_some();
+    if let Err(denial) = console.hosts.check(request.uri(), headers, is_anonymous) {
+        return refused(&denial);
     }
-    let message = format!("The header {OWN_HEADER} is missing.");
-    Err(ApiError::new(ErrorKind::AccessDeniedException, message))
+    if !matches!(*request.method(), Method::GET | Method::HEAD) && !headers.contains_key(OWN_HEADER)
+    {
+        let message = format!("The header {OWN_HEADER} is missing.");
+        return refused(&ApiError::new(ErrorKind::AccessDeniedException, message));
+    }
+    next.run(request).await
 }
 
 pub(crate) fn refused(error: &ApiError) -> Response {

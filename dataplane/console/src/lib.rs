@@ -9,6 +9,7 @@
 //! **Invariant:** the console can do nothing that the API of the gateway does not allow the same user.
 
 mod api;
+mod origin;
 mod pages;
 mod session;
 
@@ -16,10 +17,11 @@ use std::sync::Arc;
 
 use anabranch_domain::access::Caller;
 use anabranch_gateway::Gateway;
-use axum::Router;
 use axum::response::Redirect;
 use axum::routing::{get, post};
+use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
+pub use origin::Hosts;
 use session::Reviews;
 
 /// What the console needs.
@@ -27,6 +29,9 @@ pub struct Console {
     pub gateway: Arc<Gateway>,
     /// Whether the console refuses all changes.
     pub is_read_only: bool,
+    pub hosts: Hosts,
+    /// The port of the Kinesis API, for the commands that users copy.
+    pub api_port: u16,
     /// Checks Kubernetes tokens. `None` outside of a cluster.
     pub tokens: Option<Arc<dyn TokenReviewer>>,
 }
@@ -60,6 +65,10 @@ impl Console {
             .route("/console/api/{operation}", post(api::call))
             .route("/console/", get(pages::index))
             .route("/console/{*path}", get(pages::file))
+            .route_layer(middleware::from_fn_with_state(
+                Arc::clone(&state),
+                api::guard,
+            ))
             .with_state(state)
     }
 }

@@ -1,15 +1,17 @@
 //! Who uses the console.
 //!
-//! A session is a cookie that only gateways can read: it contains the access key ID or the Kubernetes token. So it is valid
-//! at each gateway, and ends when the key or the token does. The permissions are looked up for each request.
+//! A session is a cookie that only gateways can read: it contains the Kubernetes token, or the access key ID with a proof of its
+//! secret. So it is valid at each gateway, and ends with the token, the key or the secret. The permissions and the sign-outs are
+//! looked up for each request.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::Timestamp;
 use anabranch_domain::access::Caller;
+use anabranch_gateway::{AuditedCall, SessionId};
 use anabranch_wire::opaque_token::TokenKind;
+use anabranch_wire::sigv4::SecretKey;
 use anabranch_wire::{ApiError, ErrorKind};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -20,9 +22,13 @@ use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::api::{check_origin, refused};
+use crate::api::refused;
 
 const COOKIE: &str = "anabranch-session";
+/// The operations in the audit log.
+const SIGN_IN: &str = "console:SignIn";
+const SIGN_OUT: &str = "console:SignOut";
+const UNKNOWN_USER: &str = "unknown";
 const SESSION_TIME: Duration = Duration::from_hours(12);
 /// How long the permissions of a token are kept.
 const REVIEW_TIME: Duration = Duration::from_mins(1);
@@ -30,14 +36,20 @@ const REVIEW_TIME: Duration = Duration::from_mins(1);
 /// Proves who the user is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Identity {
-    AccessKey(String),
+    AccessKey { id: String, proof: String },
     Token(String),
 }
 
 #[derive(Serialize, Deserialize)]
 struct Session {
     identity: Identity,
-    expires: Timestamp,
+    id: SessionId,
+    /// The ARN of the user at the sign-in. A sign-out is stored under it, also if the token cannot be reviewed by then.
+    user: String,
+}
+
+fn proof(secret: &SecretKey, session: SessionId) -> String {
+    secret.proof(&format!("console session {}", session.nonce))
 }
 
 #[derive(Deserialize)]
@@ -57,26 +69,99 @@ enum SignIn {
 pub(crate) struct Reviews(Mutex<HashMap<String, (Instant, Caller)>>);
 
 impl crate::State {
-    /// The user of a request. `None` without a valid session.
-    pub(crate) async fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
+    /// The user of a request. `None` without a valid session. An error means that this cannot be decided at the moment.
+    pub(crate) async fn caller(&self, headers: &HeaderMap) -> Result<Option<Caller>, ApiError> {
         let gateway = &self.console.gateway;
         if let Some(caller) = gateway.authenticator.anonymous_caller() {
-            return Some(caller.clone());
+            return Ok(Some(caller.clone()));
         }
+        let session = self.session(headers);
+        let Some(session) = session.filter(|it| gateway.services.now() <= it.id.expires) else {
+            return Ok(None);
+        };
+        let Ok(caller) = self.user_of(&session.identity, session.id).await else {
+            return Ok(None);
+        };
+        let is_ended = gateway
+            .services
+            .is_signed_out(&session.user, session.id)
+            .await?;
+        Ok((!is_ended).then_some(caller))
+    }
+
+    /// The content of the cookie.
+    fn session(&self, headers: &HeaderMap) -> Option<Session> {
         let cookies = headers.get_all(header::COOKIE).iter();
         let cookies = cookies.filter_map(|value| value.to_str().ok());
         let mut cookies = cookies.flat_map(|text| text.split("; "));
         let sealed = cookies.find_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='))?;
-        let services = &gateway.services;
-        let opened = services.token_key.open(TokenKind::ConsoleSession, sealed);
-        let session: Session = serde_json::from_slice(&opened.ok()?).ok()?;
-        if session.expires < services.now() {
-            return None;
+        let key = &self.console.gateway.services.token_key;
+        serde_json::from_slice(&key.open(TokenKind::ConsoleSession, sealed).ok()?).ok()
+    }
+
+    /// The user whose secret or token the session has. The error says why there is none.
+    async fn user_of(&self, identity: &Identity, session: SessionId) -> Result<Caller, String> {
+        match identity {
+            Identity::AccessKey { id, proof: given } => {
+                let key = self.console.gateway.authenticator.access_key(id);
+                // `is` compares in constant time.
+                let key =
+                    key.filter(|(_, secret)| SecretKey::new(given).is(&proof(secret, session)));
+                let (caller, _) = key.ok_or("The access key or its secret is wrong.")?;
+                Ok(caller)
+            }
+            Identity::Token(token) => self.review(token).await,
         }
-        match &session.identity {
-            Identity::AccessKey(id) => gateway.authenticator.caller_of(id),
-            Identity::Token(token) => self.review(token).await.ok(),
-        }
+    }
+
+    /// A session for these credentials, which are not checked yet.
+    fn new_session(&self, request: SignIn) -> (Identity, SessionId) {
+        let services = &self.console.gateway.services;
+        let mut nonce = [0; 8];
+        services.entropy.fill(&mut nonce);
+        let id = SessionId {
+            expires: services.now().plus(SESSION_TIME),
+            nonce: u64::from_be_bytes(nonce),
+        };
+        let identity = match request {
+            SignIn::AccessKey {
+                access_key_id,
+                secret_access_key,
+            } => Identity::AccessKey {
+                id: access_key_id,
+                proof: proof(&SecretKey::new(&secret_access_key), id),
+            },
+            SignIn::Token { token } => Identity::Token(token),
+        };
+        (identity, id)
+    }
+
+    /// The user of a new session, and the value of its cookie.
+    async fn admit(
+        &self,
+        identity: &Identity,
+        id: SessionId,
+    ) -> Result<(Caller, String), ApiError> {
+        let caller = self
+            .user_of(identity, id)
+            .await
+            .map_err(|reason| denied(&reason))?;
+        let session = Session {
+            identity: identity.clone(),
+            id,
+            user: caller.user_arn().to_string(),
+        };
+        let services = &self.console.gateway.services;
+        let content = serde_json::to_vec(&session).unwrap_or_default();
+        let sealed = services.token_key.seal(
+            TokenKind::ConsoleSession,
+            &content,
+            services.entropy.nonce(),
+        );
+        Ok((
+            caller,
+            sealed.map_err(|_| denied("The token is too long for a cookie."))?,
+        ))
     }
 
     async fn review(&self, token: &str) -> Result<Caller, String> {
@@ -103,6 +188,8 @@ impl crate::State {
         let session = json!({
             "User": caller.map(|caller| caller.user_arn().as_str()),
             "IsAnonymous": gateway.authenticator.anonymous_caller().is_some(),
+            "IsLimited": caller.is_none_or(|caller| !caller.is_unlimited_in(account.id)),
+            "ApiPort": self.console.api_port,
             "IsReadOnly": self.console.is_read_only,
             "AcceptsTokens": self.console.tokens.is_some(),
             "Version": env!("CARGO_PKG_VERSION"),
@@ -115,8 +202,10 @@ impl crate::State {
 }
 
 pub(crate) async fn show(State(state): State<Arc<crate::State>>, headers: HeaderMap) -> Response {
-    let caller = state.caller(&headers).await;
-    state.describe(caller.as_ref())
+    match state.caller(&headers).await {
+        Ok(caller) => state.describe(caller.as_ref()),
+        Err(error) => refused(&error),
+    }
 }
 
 pub(crate) async fn sign_in(
@@ -124,59 +213,67 @@ pub(crate) async fn sign_in(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    let signed_in = async {
-        check_origin(&headers)?;
-        let request = serde_json::from_slice(&body);
-        let request = request.map_err(|_| denied("Send an access key, or a token."))?;
-        let (identity, caller) = match request {
-            SignIn::AccessKey {
-                access_key_id,
-                secret_access_key,
-            } => {
-                let authenticator = &state.console.gateway.authenticator;
-                let caller = authenticator.caller_with_secret(&access_key_id, &secret_access_key);
-                let caller =
-                    caller.ok_or_else(|| denied("The access key or its secret is wrong."))?;
-                (Identity::AccessKey(access_key_id), caller)
-            }
-            SignIn::Token { token } => {
-                let caller = state.review(&token).await;
-                let caller = caller.map_err(|reason| denied(&reason))?;
-                (Identity::Token(token), caller)
-            }
-        };
-        let services = &state.console.gateway.services;
-        let expires = services.now().plus(SESSION_TIME);
-        let session = serde_json::to_vec(&Session { identity, expires }).unwrap_or_default();
-        let (kind, nonce) = (TokenKind::ConsoleSession, services.entropy.nonce());
-        let sealed = services.token_key.seal(kind, &session, nonce);
-        let sealed = sealed.map_err(|_| denied("The token is too long for a cookie."))?;
-        Ok((caller, sealed))
+    let Ok(request) = serde_json::from_slice(&body) else {
+        let denial = denied("Send an access key, or a token.");
+        AuditedCall::begin(UNKNOWN_USER, SIGN_IN, b"").end(Some(&denial));
+        return refused(&denial);
     };
-    match signed_in.await {
+    let (identity, id) = state.new_session(request);
+    let admitted = state.admit(&identity, id).await;
+    let (user, credentials) = match &identity {
+        Identity::AccessKey { id, .. } => {
+            match state.console.gateway.authenticator.access_key(id) {
+                Some((user, _)) => (Some(user), format!("access key {id}")),
+                // It may be a secret in the wrong field.
+                None => (None, "unknown access key".to_owned()),
+            }
+        }
+        Identity::Token(_) => (
+            admitted.as_ref().ok().map(|(user, _)| user.clone()),
+            "Kubernetes token".to_owned(),
+        ),
+    };
+    let user = user
+        .as_ref()
+        .map_or(UNKNOWN_USER, |user| user.user_arn().as_str());
+    AuditedCall::begin(user, SIGN_IN, credentials.as_bytes()).end(admitted.as_ref().err());
+    match admitted {
         Ok((caller, sealed)) => {
-            let cookie = cookie(&sealed, SESSION_TIME);
-            (
-                [(header::SET_COOKIE, cookie)],
-                state.describe(Some(&caller)),
-            )
-                .into_response()
+            let cookie = [(header::SET_COOKIE, cookie(&headers, &sealed, SESSION_TIME))];
+            (cookie, state.describe(Some(&caller))).into_response()
         }
         Err(error) => refused(&error),
     }
 }
 
-pub(crate) async fn sign_out(headers: HeaderMap) -> Response {
-    if let Err(refusal) = check_origin(&headers) {
-        return refused(&refusal);
+/// If the sign-out cannot be stored, the browser keeps the cookie, so that the user can try again.
+pub(crate) async fn sign_out(
+    State(state): State<Arc<crate::State>>,
+    headers: HeaderMap,
+) -> Response {
+    if let Some(session) = state.session(&headers) {
+        let audited = AuditedCall::begin(&session.user, SIGN_OUT, b"");
+        let ended = state
+            .console
+            .gateway
+            .services
+            .sign_out(&session.user, session.id)
+            .await;
+        audited.end(ended.as_ref().err());
+        if let Err(error) = ended {
+            return refused(&error);
+        }
     }
-    let cookie = cookie("", Duration::ZERO);
+    let cookie = cookie(&headers, "", Duration::ZERO);
     ([(header::SET_COOKIE, cookie)], StatusCode::NO_CONTENT).into_response()
 }
 
-fn cookie(value: &str, age: Duration) -> String {
+fn cookie(request: &HeaderMap, value: &str, age: Duration) -> String {
     let age = age.as_secs();
-    format!("{COOKIE}={value}; Path=/console; Max-Age={age}; HttpOnly; SameSite=Strict")
+    let origin = request.get(header::ORIGIN);
+    let has_tls = origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https://"));
+    let secure = if has_tls { "; Secure" } else { "" };
+    format!("{COOKIE}={value}; Path=/console; Max-Age={age}; HttpOnly; SameSite=Strict{secure}")
 }
 
 fn denied(message: &str) -> ApiError {

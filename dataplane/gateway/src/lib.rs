@@ -18,7 +18,9 @@ mod own_operations;
 mod request;
 mod routing;
 mod services;
+mod sign_outs;
 
+pub use audit::AuditedCall;
 pub use aws_services::send_to_tables;
 pub use credentials::{CredentialsFile, KeySource, SharedKeys};
 pub use fanout::{EventStream, Subscriptions, store_positions};
@@ -27,3 +29,4 @@ pub use metrics::Metrics;
 pub use operations::{OperationOutput, dispatch};
 pub use request::CallRates;
 pub use services::Services;
+pub use sign_outs::SessionId;

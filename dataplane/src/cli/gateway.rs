@@ -96,7 +96,7 @@ pub(super) fn run(args: GatewayArgs) -> Result<Outcome, Failure> {
         listen: args.listeners.listen,
         tls: args.listeners.tls()?,
         admin_listen: args.listeners.admin_listen.0,
-        console: args.listeners.console,
+        console: args.listeners.console(),
         cluster: args.cluster.options(),
         default_pool: args.default_pool,
         default_replication_factor: args.default_replication_factor,

@@ -16,8 +16,8 @@ use crate::cli::server_units::{
 };
 use crate::standalone::StandaloneOptions;
 use crate::standalone::options::{
-    Authentication, BoundOptions, ConsoleMode, ScrubOptions, StorageOptions, TableOptions,
-    TlsOptions,
+    Authentication, BoundOptions, ConsoleMode, ConsoleOptions, ScrubOptions, StorageOptions,
+    TableOptions, TlsOptions,
 };
 
 /// Run a server on this machine
@@ -107,7 +107,11 @@ pub(super) struct ListenerArgs {
         default_value = "on",
         hide_possible_values = true
     )]
-    pub(super) console: ConsoleMode,
+    console: ConsoleMode,
+
+    /// Public DNS names of the console, such as that of an Ingress, separated by commas; *.example.com and * match several
+    #[arg(long, value_name = "NAMES", env = "ANABRANCH_CONSOLE_HOSTS")]
+    console_hosts: Option<anabranch_console::Hosts>,
 }
 
 #[derive(Debug, Args)]
@@ -147,6 +151,16 @@ pub(super) struct StorageArgs {
     /// How often to delete expired records
     #[arg(long, value_name = "TIME", env = "ANABRANCH_RETENTION_INTERVAL", default_value = "60s", value_parser = parse_duration)]
     retention_interval: Duration,
+
+    /// Longest stop that counts towards the age of records, ten retention intervals after the start. After a longer one, the
+    /// clock may be wrong, and records age only while the server runs. With 0s, no stop counts
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_DOWNTIME_MAX", default_value = "4d", value_parser = parse_duration)]
+    downtime_max: Duration,
+
+    /// Take the system clock as right at this start, and delete at once what has expired by it. For one start after a long
+    /// stop or a corrected clock
+    #[arg(long, env = "ANABRANCH_TRUST_CLOCK")]
+    trust_clock: bool,
 
     /// Bytes per second to read when checking stored records for disk corruption; 0 turns the check off. In a cluster,
     /// corrupt records are restored from another replica
@@ -365,7 +379,7 @@ impl StandaloneArgs {
             listen: self.listeners.listen,
             tls: self.listeners.tls()?,
             admin_listen: self.listeners.admin_listen.0,
-            console: self.listeners.console,
+            console: self.listeners.console(),
             data_dir: self.storage.data_dir.clone(),
             manifests: self.storage.manifests.clone(),
             runtime_api: self.storage.runtime_api,
@@ -390,6 +404,13 @@ impl StandaloneArgs {
 }
 
 impl ListenerArgs {
+    pub(super) fn console(&self) -> ConsoleOptions {
+        ConsoleOptions {
+            mode: self.console,
+            hosts: self.console_hosts.clone().unwrap_or_default(),
+        }
+    }
+
     pub(super) fn tls(&self) -> Result<Option<TlsOptions>, Failure> {
         match (self.tls_listen, &self.tls_cert, &self.tls_key) {
             (Some(listen), Some(certificate), Some(key)) => Ok(Some(TlsOptions {
@@ -465,6 +486,8 @@ impl StorageArgs {
             block_cache_bytes: self.block_cache_bytes,
             reserve_bytes: self.reserve_bytes,
             retention_interval: self.retention_interval,
+            downtime_max: self.downtime_max,
+            trusts_clock: self.trust_clock,
             scrub: ScrubOptions {
                 bytes_per_second: self.scrub_rate,
                 interval: self.scrub_interval,

@@ -247,7 +247,12 @@ fn pages(options: &GatewayOptions, gateway: &Arc<Gateway>) -> AdminPages {
         namespace: options.cluster.namespace.clone(),
         account: gateway.services.snapshot().account.id,
     };
-    console(options.console, gateway, Some(Arc::new(Tokens(reviews))))
+    console(
+        &options.console,
+        options.listen.port(),
+        gateway,
+        Some(Arc::new(Tokens(reviews))),
+    )
 }
 
 /// Lets users sign in to the console with a Kubernetes token.

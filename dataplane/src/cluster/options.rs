@@ -9,7 +9,7 @@ use anabranch_net::InternalTlsOptions;
 use anabranch_process::LogOptions;
 
 use crate::standalone::options::{
-    Authentication, BoundOptions, ConsoleMode, LimitOptions, StorageOptions, TlsOptions,
+    Authentication, BoundOptions, ConsoleOptions, LimitOptions, StorageOptions, TlsOptions,
 };
 
 /// Settings that gateways and shard pods share.
@@ -33,7 +33,7 @@ pub struct GatewayOptions {
     /// Address of `/healthz`, `/readyz` and `/metrics`. `None` turns them off.
     pub admin_listen: Option<SocketAddr>,
     /// The console on the admin port.
-    pub console: ConsoleMode,
+    pub console: ConsoleOptions,
     pub cluster: ClusterOptions,
     /// The `ShardPool` for streams that are created through the API. `None` creates dedicated shard pods.
     pub default_pool: Option<String>,

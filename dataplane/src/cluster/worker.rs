@@ -15,6 +15,7 @@ use anabranch_pipes::{
     Reports, Worker, WorkerSettings, http_client,
 };
 use anabranch_process::{Clock as _, LogOptions, SystemClock, logging, stop_signal};
+use anabranch_wire::pipe_state::{error_without_content, state_without_content};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -193,11 +194,21 @@ impl StatusWriter {
         };
         let now = Time::from_millis(SystemClock.now().as_millis());
         let now = now.map_err(|error| error.to_string())?;
+        // Those who may read a Pipe need not have the permission to read records.
+        let health = PipeHealth {
+            state: state_without_content(&health.state),
+            ..health
+        };
+        let last_error = health
+            .last_error
+            .as_ref()
+            .or(object.status.last_error.as_ref());
+        let last_error = last_error.map(|error| error_without_content(error));
         let conditions = conditions(&health);
         let status = PipeStatus {
             state: Some(health.state),
             rate: health.rate.or_else(|| object.status.rate.clone()),
-            last_error: (health.last_error).or_else(|| object.status.last_error.clone()),
+            last_error,
             function_replicas: replicas,
             ..PipeStatus::default()
         };

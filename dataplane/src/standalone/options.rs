@@ -20,7 +20,7 @@ pub struct StandaloneOptions {
     /// Address of `/healthz`, `/readyz` and `/metrics`. `None` turns them off.
     pub admin_listen: Option<SocketAddr>,
     /// The console on the admin port.
-    pub console: ConsoleMode,
+    pub console: ConsoleOptions,
     /// The directory for all persistent data. Created if missing.
     pub data_dir: PathBuf,
     /// A directory of `DataStream` and `Pipe` manifests (multi-document YAML) to apply at startup, like `kubectl apply`.
@@ -68,6 +68,13 @@ pub struct TlsOptions {
     pub certificate: PathBuf,
     /// The private key of the leaf certificate.
     pub key: PathBuf,
+}
+
+/// The console on the admin port.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConsoleOptions {
+    pub mode: ConsoleMode,
+    pub hosts: anabranch_console::Hosts,
 }
 
 /// What users can do in the console.
@@ -183,6 +190,10 @@ pub struct StorageOptions {
     pub reserve_bytes: Option<u64>,
     /// How often to delete expired records.
     pub retention_interval: Duration,
+    /// The longest stop that counts towards the age of records.
+    pub downtime_max: Duration,
+    /// Whether the system clock is known to be right at this start.
+    pub trusts_clock: bool,
     pub scrub: ScrubOptions,
 }
 

@@ -15,7 +15,7 @@ use anabranch_gateway::{
     Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, Services, store_positions,
 };
 use anabranch_net::{ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile};
-use anabranch_process::{Admin, AdminPages, BoundedClock, Clock, Entropy, StateCache};
+use anabranch_process::{Admin, AdminPages, Clock, Entropy, StateCache};
 use anabranch_shard::{ShardRegistry, StoreMetrics, record_load_history};
 use anabranch_shard_api::{ShardLogs, ShardTuning};
 use anabranch_store::Store;
@@ -30,7 +30,7 @@ use tracing::{info, warn};
 use super::{StandaloneOptions, retention, scrubbing, series_gc};
 use crate::pipes::{LocalPipes, follow_health};
 use crate::standalone::assemble::Components;
-use crate::standalone::options::{Authentication, ConsoleMode};
+use crate::standalone::options::{Authentication, ConsoleMode, ConsoleOptions};
 
 /// The admin port serves only probes and metrics scrapes.
 pub(crate) const ADMIN_CONNECTIONS_MAX: usize = 64;
@@ -97,7 +97,7 @@ impl RunningServer {
         };
         server.start_background_tasks(options, components);
         server.serve_tls(options, &gateway).await?;
-        let pages = console(options.console, &gateway, None);
+        let pages = console(&options.console, server.listening.port(), &gateway, None);
         server
             .serve_admin(options, components, timeouts, pages)
             .await?;
@@ -115,8 +115,10 @@ impl RunningServer {
             logs: Arc::clone(&components.served.registry) as Arc<dyn ShardLogs>,
             entropy: Arc::clone(&services.entropy),
         };
-        // Deleting expired records is irreversible, so a jump of the system clock must not expire them early.
-        let clock: Arc<dyn Clock> = Arc::new(BoundedClock::new(Arc::clone(&services.clock)));
+        let keeper = components.keeper.clone();
+        let clock: Arc<dyn Clock> = Arc::clone(&keeper.clock) as _;
+        let keeping = keeper.run(Arc::clone(&services.catalog), self.stop_background.clone());
+        self.tasks.spawn(keeping);
         let reconciler = Reconciler::new(executor, Arc::clone(&clock));
         self.tasks
             .spawn(reconciler.run(self.stop_background.clone()));
@@ -285,10 +287,21 @@ impl RunningServer {
     pub(super) fn log_ready(&self, options: &StandaloneOptions) {
         self.is_started.store(true, Ordering::Relaxed);
         let data_dir = options.data_dir.display();
+        let console = self
+            .listening_admin
+            .filter(|_| options.console.mode != ConsoleMode::Off);
+        let console = console.map(|admin| {
+            if admin.ip().is_unspecified() {
+                format!("http://localhost:{}/console/", admin.port())
+            } else {
+                format!("http://{admin}/console/")
+            }
+        });
         info!(
             listen = %self.listening,
             tls = self.listening_tls.map(tracing::field::display),
             admin = self.listening_admin.map(tracing::field::display),
+            console = console.map(tracing::field::display),
             %data_dir,
             "ready"
         );
@@ -318,16 +331,19 @@ impl RunningServer {
 
 /// The pages of the console. None if it is off.
 pub(crate) fn console(
-    mode: ConsoleMode,
+    options: &ConsoleOptions,
+    api_port: u16,
     gateway: &Arc<Gateway>,
     tokens: Option<Arc<dyn TokenReviewer>>,
 ) -> AdminPages {
-    if mode == ConsoleMode::Off {
+    if options.mode == ConsoleMode::Off {
         return AdminPages::new();
     }
     let console = Console {
         gateway: Arc::clone(gateway),
-        is_read_only: mode == ConsoleMode::ReadOnly,
+        is_read_only: options.mode == ConsoleMode::ReadOnly,
+        hosts: options.hosts.clone(),
+        api_port,
         tokens,
     };
     console.router()

@@ -85,24 +85,14 @@ impl Authenticator {
         }
     }
 
-    /// The user of an access key. `None` if the key does not exist, or if the secret is wrong.
-    pub fn caller_with_secret(&self, access_key_id: &str, secret: &str) -> Option<Caller> {
-        let is_right = |key: &&AccessKey| key.secret.is(secret);
-        self.find(access_key_id, is_right)
-    }
-
-    /// The user of an access key. The caller has checked its secret before.
-    pub fn caller_of(&self, access_key_id: &str) -> Option<Caller> {
-        self.find(access_key_id, |_| true)
-    }
-
-    fn find(&self, id: &str, is_accepted: impl Fn(&&AccessKey) -> bool) -> Option<Caller> {
+    /// The user and the secret of an access key. `None` if the key does not exist.
+    pub fn access_key(&self, id: &str) -> Option<(Caller, SecretKey)> {
         let Mode::Keys { keys, .. } = &self.0 else {
             return None;
         };
         let keys = keys.current();
-        let key = keys.get(id).filter(is_accepted);
-        key.map(|key| key.caller.clone())
+        keys.get(id)
+            .map(|key| (key.caller.clone(), key.secret.clone()))
     }
 
     /// Returns the caller of a request. Hashes the body, which is most of the cost for large requests.

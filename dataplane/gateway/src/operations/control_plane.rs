@@ -4,7 +4,6 @@ use anabranch_domain::access::Caller;
 use anabranch_wire::{ApiError, Codec, Request, encode};
 use bytes::Bytes;
 
-use crate::audit;
 use crate::services::Services;
 
 /// `writes` commit a change to the catalog. `reads` use the newest snapshot.
@@ -16,9 +15,6 @@ macro_rules! control_plane {
     ) => {
         match $request {
             $(Request::$write(input) => {
-                let request = encode(Codec::Json, &input);
-                let request = String::from_utf8_lossy(&request);
-                audit::log($caller, concat!("kinesis:", stringify!($write)), &request);
                 let output = super::$write_module::execute($services, $caller, input).await?;
                 Ok(ControlPlaneOutcome::Completed(encode($codec, &output)))
             })*

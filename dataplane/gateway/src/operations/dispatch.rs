@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::access::Caller;
-use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
+use anabranch_wire::{Action, ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::control_plane::{self, ControlPlaneOutcome};
 use super::{get_records, get_shard_iterator, put_record, put_records, subscribe_to_shard};
+use crate::audit::AuditedCall;
 use crate::fanout::EventStream;
+use crate::http::is_read_only;
 use crate::request::{authorize, call_rates};
 use crate::services::Services;
 
@@ -39,7 +41,18 @@ pub async fn dispatch(
     codec: Codec,
     request: Request,
 ) -> Result<OperationOutput, ApiError> {
+    let audited = is_audited(request.action()).then(|| {
+        let permission = request.action().permission();
+        AuditedCall::begin(
+            caller.user_arn().as_str(),
+            permission,
+            &encode(Codec::Json, &request),
+        )
+    });
     let result = execute(services, caller, codec, request).await;
+    if let Some(audited) = audited {
+        audited.end(result.as_ref().err());
+    }
     let is_unknown = |error: &ApiError| error.kind == ErrorKind::ResourceNotFoundException;
     if !result.as_ref().err().is_some_and(is_unknown) || services.catalog.is_current() {
         return result;
@@ -52,6 +65,15 @@ pub async fn dispatch(
         ErrorKind::ServiceUnavailable,
         "The stream catalog is temporarily unavailable, so this stream cannot be looked up. Retry the request.",
     ))
+}
+
+/// Whether the operation changes something other than records.
+fn is_audited(action: Action) -> bool {
+    let is_for_records = matches!(
+        action,
+        Action::PutRecord | Action::PutRecords | Action::GetRecords | Action::SubscribeToShard
+    );
+    !is_for_records && !action.is_queue_or_channel() && !is_read_only(action.name())
 }
 
 async fn execute(

@@ -14,6 +14,9 @@ use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use pipes::send as send_to_state;
+
+use crate::audit::AuditedCall;
 use crate::services::Services;
 
 macro_rules! operations {
@@ -80,10 +83,22 @@ pub(crate) async fn execute(
     operation: OwnOperation,
     body: &Bytes,
 ) -> Result<Bytes, ApiError> {
-    if operation.is_audited() {
-        let request = String::from_utf8_lossy(body);
-        crate::audit::log(caller, operation.permission(), &request);
+    let audited = operation.is_audited();
+    let audited = audited
+        .then(|| AuditedCall::begin(caller.user_arn().as_str(), operation.permission(), body));
+    let result = run(services, caller, operation, body).await;
+    if let Some(audited) = audited {
+        audited.end(result.as_ref().err());
     }
+    result
+}
+
+async fn run(
+    services: &Services,
+    caller: &Caller,
+    operation: OwnOperation,
+    body: &Bytes,
+) -> Result<Bytes, ApiError> {
     match operation {
         OwnOperation::ListConsumers => output(&consumers::list(services, caller, body).await?),
         OwnOperation::ResetConsumer => {

@@ -8,17 +8,20 @@ use anabranch_shard_api::StateRequest;
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::pipe_state::{
     HEALTH, LEASES, LIST_PIPE_STATE, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries,
-    UPDATE_PIPE, UpdatePipeInput, WORKERS, WRITE_PIPE_STATE,
+    UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS, WRITE_PIPE_STATE, WritePipeStateInput,
+    error_without_content, state_without_content,
 };
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use bytes::Bytes;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::consumers::unavailable;
-use super::{OwnOperation, parse};
+use super::{OwnOperation, output, parse};
 use crate::aws_services::{check_permission, send_to_tables};
-use crate::request::authorize::check_stream;
+use crate::request::authorize::{check_new_stream, check_stream};
 use crate::services::Services;
+use crate::sign_outs::SIGN_OUTS;
 
 /// Lists or writes entries of the state.
 pub(super) async fn state(
@@ -28,17 +31,75 @@ pub(super) async fn state(
     body: Bytes,
 ) -> Result<Bytes, ApiError> {
     check_permission(caller, operation.permission(), EVERY_RESOURCE)?;
-    let operation = match operation {
-        OwnOperation::ListPipeState => LIST_PIPE_STATE,
-        _ => WRITE_PIPE_STATE,
-    };
-    send(services, operation, body).await
+    if operation == OwnOperation::WritePipeState {
+        if !caller.is_unlimited_in(services.snapshot().account.id) {
+            let input: WritePipeStateInput = parse(&body)?;
+            if input.entries.keys().any(|name| name.starts_with(SIGN_OUTS)) {
+                return Err(denied("Only the console changes sign-outs."));
+            }
+        }
+        return send(services, WRITE_PIPE_STATE, body).await;
+    }
+    let mut listed: ListPipeStateOutput = parse(&send(services, LIST_PIPE_STATE, body).await?)?;
+    for (name, value) in &mut listed.entries {
+        if name.starts_with(HEALTH) {
+            hide_errors(services, caller, value);
+        } else if name.starts_with(WINDOWS) {
+            // The state of a window is made from records. Its name ends with `ACCOUNT:STREAM:CREATED:SHARD#GENERATION`.
+            let may = |action| {
+                may(
+                    services,
+                    caller,
+                    action,
+                    name.rsplit(':').nth(2).unwrap_or_default(),
+                )
+            };
+            if !may(Action::SubscribeToShard) && !may(Action::GetRecords) {
+                return Err(denied(&format!(
+                    "The entry {name} needs the permission to read its stream."
+                )));
+            }
+        }
+    }
+    output(&listed)
+}
+
+/// Removes the errors of the target from a stored health entry, unless `caller` may read the records.
+fn hide_errors(services: &Services, caller: &Caller, health: &mut Value) {
+    if may(
+        services,
+        caller,
+        Action::GetRecords,
+        health["stream"].as_str().unwrap_or_default(),
+    ) {
+        return;
+    }
+    if let Some(Value::String(state)) = health.get_mut("state") {
+        *state = state_without_content(state);
+    }
+    if let Some(Value::String(error)) = health.get_mut("lastError") {
+        *error = error_without_content(error);
+    }
+}
+
+/// Whether `caller` has the permission for the stream of a pipe, which may not exist.
+fn may(services: &Services, caller: &Caller, action: Action, stream: &str) -> bool {
+    let snapshot = services.snapshot();
+    match (snapshot.streams.get(stream), stream.parse()) {
+        (Some(stream), _) => check_stream(services, caller, action, stream).is_ok(),
+        (None, Ok(name)) => check_new_stream(services, caller, action, &name).is_ok(),
+        (None, Err(_)) => caller.is_unlimited_in(snapshot.account.id),
+    }
+}
+
+fn denied(message: &str) -> ApiError {
+    ApiError::new(ErrorKind::AccessDeniedException, message)
 }
 
 /// The pipes of all streams whose consumers `caller` may list.
 pub(super) async fn list(services: &Services, caller: &Caller) -> Result<PipeList, ApiError> {
     let snapshot = services.snapshot();
-    let mut pipes = all(services, &services.lags().await?).await?;
+    let mut pipes = all(services, caller, &services.lags().await?).await?;
     pipes.retain(
         |pipe| match snapshot.streams.get(pipe.stream_name.as_str()) {
             Some(stream) => {
@@ -59,7 +120,7 @@ pub(super) async fn update(
     let input: UpdatePipeInput = parse(body)?;
     let account = services.snapshot().account.id;
     if !caller.is_unlimited_in(account) {
-        let pipes = all(services, &[]).await?;
+        let pipes = all(services, caller, &[]).await?;
         let pipe = pipes.iter().find(|pipe| pipe.pipe_name == input.pipe_name);
         let stream = pipe.and_then(|pipe| pipe.stream_name.parse().ok());
         let arn = stream.map(|stream| services.stream_arn(&stream).to_string());
@@ -69,8 +130,12 @@ pub(super) async fn update(
     send(services, UPDATE_PIPE, body.clone()).await
 }
 
-/// All pipes that have ever run.
-pub(super) async fn all(services: &Services, lags: &[ConsumerLag]) -> Result<Vec<Pipe>, ApiError> {
+/// All pipes that have ever run. The error of a target can quote a record, so it needs the permission for `GetRecords`.
+pub(super) async fn all(
+    services: &Services,
+    caller: &Caller,
+    lags: &[ConsumerLag],
+) -> Result<Vec<Pipe>, ApiError> {
     let mut entries = PipeEntries::new();
     // A request would create the stream of the state.
     if services.snapshot().streams.contains_key(TABLES_STREAM) {
@@ -82,6 +147,12 @@ pub(super) async fn all(services: &Services, lags: &[ConsumerLag]) -> Result<Vec
         let listed: ListPipeStateOutput = parse(&listed)?;
         entries = listed.entries;
     }
+    for (_, health) in entries
+        .iter_mut()
+        .filter(|(name, _)| name.starts_with(HEALTH))
+    {
+        hide_errors(services, caller, health);
+    }
     Ok(anabranch_status::pipes(&entries, lags, services.now()))
 }
 
@@ -90,7 +161,11 @@ struct Refusal {
     message: String,
 }
 
-async fn send(services: &Services, operation: &str, body: Bytes) -> Result<Bytes, ApiError> {
+pub(crate) async fn send(
+    services: &Services,
+    operation: &str,
+    body: Bytes,
+) -> Result<Bytes, ApiError> {
     let request = StateRequest {
         operation: operation.to_owned(),
         body,

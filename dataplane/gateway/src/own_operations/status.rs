@@ -76,7 +76,7 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
         .filter(|stream| !stream.name.is_internal() && may(Action::DescribeStreamSummary, stream));
     let visible: Vec<Arc<Stream>> = visible.cloned().collect();
     let lags = services.lags().await?;
-    let pipes = pipes::all(services, &lags).await?;
+    let pipes = pipes::all(services, caller, &lags).await?;
     let may_see_readers = |name: Option<&str>| {
         let stream = name.and_then(|name| snapshot.streams.get(name));
         stream.is_some_and(|stream| may(Action::ListStreamConsumers, stream))
@@ -114,7 +114,7 @@ pub(super) async fn describe(
     let (mut lags, mut pipes) = (Vec::new(), Vec::new());
     if may_see_readers {
         let all = services.lags().await?;
-        pipes = pipes::all(services, &all).await?;
+        pipes = pipes::all(services, caller, &all).await?;
         pipes.retain(|pipe| pipe.stream_name == stream.name.as_str());
         let of_stream = all.iter();
         let of_stream = of_stream.filter(|lag| lag.stream.as_ref() == Some(&stream.name));

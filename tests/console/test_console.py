@@ -107,7 +107,7 @@ def test_a_key_sees_only_its_streams(new_page, tmp_path):
         sign_in(stranger, ONE_STREAM)
         expect(stranger.get_by_role("alert")).to_be_visible()
         stranger.get_by_role("link", name="All streams").click()
-        expect(stranger.get_by_text("There is no stream yet")).to_be_visible()
+        expect(stranger.get_by_text("There is no stream that you may see")).to_be_visible()
         owner.get_by_role("button", name="Sign out").click()
         expect(owner.get_by_role("heading", name="Sign in to Anabranch")).to_be_visible()
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytes, duration, moment, percent, shortShardId, userName, shorten } from './format';
+import { axisClock, bytes, duration, moment, percent, shortShardId, userName, shorten } from './format';
 
 const plain = (text: string) => text.replaceAll('\u00a0', ' ');
 
@@ -24,10 +24,19 @@ test('small shares are not zero', () => {
 test('names are short', () => {
   assert.equal(shortShardId('shardId-000000000007'), '…007');
   assert.equal(shortShardId('shardId-000000012345'), '…12345');
-  assert.equal(shorten('shardId-000000000003 split into 2'), '…003 split into 2');
+  assert.equal(shorten('shardId-000000000003 split into 2'), 'Shard …003 split into 2');
   assert.equal(
     shorten(`record ${'49'.repeat(28)} since 2020-01-31T12:00:00Z`),
     `record 4949…4949 since ${moment(1580472000000)}`,
   );
   assert.equal(userName('arn:aws:iam::000000000000:user/alice'), 'alice');
+});
+
+test('the error of a target stays exact', () => {
+  const error = `${'49'.repeat(28)} at 2020-01-31T12:00:00Z: 1000 records`;
+  assert.equal(shorten(`blocked since 2020-01-31T12:00:00Z: ${error}`), `blocked since ${moment(1580472000000)}: ${error}`);
+});
+
+test('the labels of a time axis differ', () => {
+  for (const step of [10_000, 30_000, 60_000]) assert.notEqual(axisClock(0, step), axisClock(step, step));
 });

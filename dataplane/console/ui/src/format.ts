@@ -55,6 +55,8 @@ const dayFormat = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'sho
 
 export const clock = (at: number): string => clockFormat.format(at);
 export const shortClock = (at: number): string => shortClockFormat.format(at);
+/** The label of a time axis whose labels are `step` milliseconds apart. */
+export const axisClock = (at: number, step: number): string => (step < MINUTE * 1000 ? clock(at) : shortClock(at));
 export const day = (at: number): string => dayFormat.format(at);
 
 /** The time alone if it is today, else with its day. */
@@ -77,13 +79,21 @@ export function shortShardId(id: string): string {
 /** `4968…6674` for a number of 56 digits. */
 const shortSequenceNumber = (number: string): string => `${number.slice(0, 4)}…${number.slice(-4)}`;
 
-/** A text of the server with short shard IDs and sequence numbers, and with times as the reader's clock shows them. */
-export const shorten = (text: string): string =>
-  text
+/**
+ * A text of the server with short shard IDs and sequence numbers, and with times as the reader's clock shows them. The error of
+ * a target follows a time and a colon. It stays as it is, because it can quote a record.
+ */
+export function shorten(text: string): string {
+  const colon = text.search(/(?<=\d\dZ): /);
+  const end = colon < 0 ? text.length : colon;
+  const own = text
+    .slice(0, end)
     .replace(/shardId-\d{12}/g, shortShardId)
     .replace(/\b\d{50,}\b/g, shortSequenceNumber)
     .replace(/\b\d+(?= records\b)/g, (number) => count(Number(number)))
     .replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g, (time) => moment(Date.parse(time)));
+  return own.replace(/(^|; )…/g, '$1Shard …') + text.slice(end);
+}
 
 /** The name at the end of an ARN: `arn:aws:iam::000000000000:user/alice` is `alice`. */
 export const userName = (arn: string): string => arn.replace(/^.*[:/]/, '');

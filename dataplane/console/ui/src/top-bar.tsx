@@ -1,3 +1,4 @@
+import { useState } from 'preact/hooks';
 import { signOut } from './api/client';
 import { usePolled } from './api/poll';
 import type { Session } from './api/types';
@@ -8,6 +9,7 @@ import { isDark, theme } from './theme';
 
 export function TopBar({ session }: { session: Session }) {
   const section = path.value[0] ?? 'streams';
+  const [hasSignOutFailed, setSignOutFailed] = useState(false);
   const current = (name: string) => (section === name ? 'page' : undefined);
   return (
     <header class="top">
@@ -40,7 +42,12 @@ export function TopBar({ session }: { session: Session }) {
         {!session.IsAnonymous && session.User && (
           <span class="row">
             <span title={session.User}>{userName(session.User)}</span>
-            <button type="button" class="button quiet" onClick={() => void signOut()}>
+            {hasSignOutFailed && (
+              <span class="text-Error" role="alert">
+                You are still signed in. Try again.
+              </span>
+            )}
+            <button type="button" class="button quiet" onClick={() => void signOut().catch(() => setSignOutFailed(true))}>
               Sign out
             </button>
           </span>

@@ -53,7 +53,8 @@ async function send(path: string, method: string, body?: unknown, cancel?: Abort
 async function errorOf(response: Response): Promise<ApiError> {
   const body = await response.json().catch(() => ({}));
   const type = String(body.__type ?? `HTTP ${response.status}`).replace(/^.*#/, '');
-  return new ApiError(response.status, type, body.message ?? body.Message ?? type);
+  const standard = response.status === 413 ? 'The request is too large for the console. Use `anabranch put` or an SDK.' : type;
+  return new ApiError(response.status, type, body.message ?? body.Message ?? standard);
 }
 
 export async function call<Name extends keyof Operations>(
@@ -85,6 +86,7 @@ export async function signIn(credentials: { AccessKeyId: string; SecretAccessKey
 }
 
 export async function signOut(): Promise<void> {
-  await send('session', 'DELETE');
+  const response = await send('session', 'DELETE');
+  if (!response.ok) throw await errorOf(response);
   await loadSession();
 }

@@ -5,7 +5,11 @@ export type Level = 'Ok' | 'Warning' | 'Error';
 export type Session = {
   User: string | null;
   IsAnonymous: boolean;
+  /** Whether the permissions of the user can hide streams, consumers and pipes. */
+  IsLimited: boolean;
   IsReadOnly: boolean;
+  /** The port of the Kinesis API. */
+  ApiPort: number;
   AcceptsTokens: boolean;
   Version: string;
   AccountId: string;
@@ -16,7 +20,14 @@ export type Lag = { Records: number; Seconds: number };
 
 export type Rates = { IncomingBytes: number; IncomingRecords: number; OutgoingBytes: number; ThrottledRecords: number };
 
-export type Curve = { Start: number; Step: number; IncomingBytes: number[]; OutgoingBytes: number[]; ThrottledRecords: number[] };
+export type Curve = {
+  Start: number;
+  Step: number;
+  IncomingBytes: number[];
+  IncomingRecords: number[];
+  OutgoingBytes: number[];
+  ThrottledRecords: number[];
+};
 
 export type Problem = {
   Level: Level;
@@ -33,6 +44,7 @@ export type StreamStatus = Rates & {
   OpenShards: number;
   Curve: Curve | null;
   WorstConsumer: { ConsumerName: string; Lag: Lag } | null;
+  HasUnknownLag: boolean;
   Health: { Level: Level; Text: string };
 };
 
@@ -173,6 +185,7 @@ export type FoundRecord = {
   SequenceNumber: string;
   SubSequenceNumber: number | null;
   PartitionKey: string | null;
+  ExplicitHashKey?: string;
   ArrivedAt: number;
   Size: number;
   Data: string;
@@ -184,6 +197,7 @@ export type SearchResult = {
   Records: FoundRecord[];
   SearchedRecords: number;
   SearchedBytes: number;
+  IncompleteRecords: number;
   RemainingRecords: number;
   ReachedAt: number | null;
   Cursor: string;

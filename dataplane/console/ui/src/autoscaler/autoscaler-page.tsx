@@ -1,11 +1,11 @@
 /** What the autoscaler of a stream sees, what it did, and what it would do. */
 
-import type { Autoscaling, StreamDetails } from '../api/types';
+import type { Autoscaling, HotKey, StreamDetails } from '../api/types';
 import { CopyButton } from '../components/copy-button';
 import { LevelMark } from '../components/level';
 import { Ago, Time } from '../components/time';
 import { count, percent, plural, shardCount, shorten } from '../format';
-import { readable } from '../stream/reasons';
+import { aboutHotKey, readable } from '../stream/reasons';
 import { ReshardList } from '../stream/reshard-list';
 import { StreamFrame } from '../stream/stream-frame';
 
@@ -19,7 +19,11 @@ export function AutoscalerPage({ stream }: { stream: string }) {
 
 const Content = ({ stream }: { stream: StreamDetails }) => (
   <div class="columns">
-    {stream.Autoscaling ? <Decision autoscaling={stream.Autoscaling} now={stream.Now} /> : <Off />}
+    {stream.Autoscaling ? (
+      <Decision autoscaling={stream.Autoscaling} keys={stream.HottestKeys?.Keys ?? []} now={stream.Now} />
+    ) : (
+      <Off />
+    )}
     <ReshardList reshards={stream.Reshards} openShards={stream.OpenShards} />
   </div>
 );
@@ -50,7 +54,7 @@ function next(it: Autoscaling): string {
   return what;
 }
 
-function Decision({ autoscaling: it, now }: { autoscaling: Autoscaling; now: number }) {
+function Decision({ autoscaling: it, keys, now }: { autoscaling: Autoscaling; keys: HotKey[]; now: number }) {
   return (
     <section class="card" aria-labelledby="decision-title">
       <header>
@@ -59,11 +63,11 @@ function Decision({ autoscaling: it, now }: { autoscaling: Autoscaling; now: num
       </header>
       <div class="body">
         <Scale autoscaling={it} />
-        {[it.Limited, ...it.HotKeys].map(
+        {[it.Limited && shorten(it.Limited), ...it.HotKeys.map((finding) => aboutHotKey(finding, keys))].map(
           (text) =>
             text && (
               <p key={text} class="finding">
-                <LevelMark level="Warning" /> {shorten(text)}
+                <LevelMark level="Warning" /> {text}
               </p>
             ),
         )}

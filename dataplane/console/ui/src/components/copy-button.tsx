@@ -1,6 +1,9 @@
 import { useEffect, useState } from 'preact/hooks';
 
-export function CopyButton({ text, label }: { text: () => string; label: string }) {
+/** `obstacle` disables the button, and says why. */
+type Props = { text: () => string; label: string; obstacle?: string | null };
+
+export function CopyButton({ text, label, obstacle = null }: Props) {
   const [isCopied, setCopied] = useState(false);
   useEffect(() => {
     if (!isCopied) return;
@@ -8,7 +11,13 @@ export function CopyButton({ text, label }: { text: () => string; label: string 
     return () => window.clearTimeout(timer);
   }, [isCopied]);
   return (
-    <button type="button" class="button quiet" onClick={() => void copy(text()).then(() => setCopied(true))}>
+    <button
+      type="button"
+      class="button quiet"
+      disabled={obstacle !== null}
+      title={obstacle ?? undefined}
+      onClick={() => void copy(text()).then(() => setCopied(true))}
+    >
       <span aria-live="polite">{isCopied ? 'Copied' : label}</span>
     </button>
   );

@@ -1,10 +1,11 @@
 /** The consumers of all streams, slowest first. */
 
+import { session } from '../api/client';
 import { usePolled } from '../api/poll';
 import type { Consumer } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
-import { LagText, SLOW_SECONDS } from '../components/lag';
+import { LagText, SLOW_SECONDS, lowerBound } from '../components/lag';
 import { LevelMark } from '../components/level';
 import { useVisibleRows } from '../components/visible-rows';
 import { plural } from '../format';
@@ -19,7 +20,9 @@ export function AllConsumersPage() {
         <span class="muted">slowest first</span>
       </Heading>
       {error && <ErrorNotice error={error} />}
-      {data?.Consumers.length === 0 && <p class="empty">Nothing reads any stream.</p>}
+      {data?.Consumers.length === 0 && (
+        <p class="empty">{session.value?.IsLimited ? 'There is no consumer that you may see.' : 'No consumer is known.'}</p>
+      )}
       {data && data.Consumers.length > 0 && <ConsumerTable consumers={data.Consumers} />}
     </>
   );
@@ -47,7 +50,7 @@ function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
       <tbody ref={body}>
         {before > 0 && <tr class="space" aria-hidden="true" style={{ height: `${before}px` }} />}
         {consumers.slice(first, last).map((consumer) => (
-          <Row key={`${consumer.StreamName} ${consumer.ConsumerName}`} consumer={consumer} />
+          <Row key={`${consumer.StreamName} ${consumer.Kind} ${consumer.ConsumerName}`} consumer={consumer} />
         ))}
         {after > 0 && <tr class="space" aria-hidden="true" style={{ height: `${after}px` }} />}
       </tbody>
@@ -58,15 +61,15 @@ function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
 function Row({ consumer }: { consumer: Consumer }) {
   const { ConsumerName: name, StreamName: stream } = consumer;
   const owners = [...new Set(consumer.Shards.flatMap((shard) => shard.Owner ?? []))];
-  const isSlow = (consumer.Lag?.Seconds ?? 0) >= SLOW_SECONDS;
+  const isSlow = lowerBound(consumer.Shards).Seconds >= SLOW_SECONDS;
   return (
     <tr>
       <th scope="row">
-        {consumer.Lag ? <LevelMark level={isSlow ? 'Warning' : 'Ok'} /> : null}{' '}
+        {consumer.Lag || isSlow ? <LevelMark level={isSlow ? 'Warning' : 'Ok'} /> : null}{' '}
         {stream === null ? name : <a href={`${to('streams', stream, 'consumers')}#${encodeURIComponent(name)}`}>{name}</a>}
       </th>
       <td class={isSlow ? 'text-Error' : ''}>
-        <LagText lag={consumer.Lag} />
+        <LagText lag={consumer.Lag} shards={consumer.Shards} />
       </td>
       <td>{stream && <a href={to('streams', stream)}>{stream}</a>}</td>
       <td class="shards">

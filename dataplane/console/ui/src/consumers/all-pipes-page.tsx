@@ -1,6 +1,7 @@
 /** All pipes: those that need someone come first. */
 
 import { useState } from 'preact/hooks';
+import { session } from '../api/client';
 import { usePolled } from '../api/poll';
 import type { Level, Pipe } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
@@ -25,7 +26,10 @@ export function AllPipesPage() {
       <Heading title="Pipes" />
       {error && <ErrorNotice error={error} />}
       {data?.Pipes.length === 0 && (
-        <p class="empty">There is no pipe. A pipe sends the records of a stream to a function, a database or another target.</p>
+        <p class="empty">
+          There is no pipe{session.value?.IsLimited && ' that you may see'}. A pipe sends the records of a stream to a function, a
+          database or another target.
+        </p>
       )}
       <div class="column">
         {worstFirst.slice(0, isComplete ? undefined : FIRST).map((pipe) => (

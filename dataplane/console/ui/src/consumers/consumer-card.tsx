@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { call } from '../api/client';
 import type { Consumer } from '../api/types';
-import { SLOW_SECONDS } from '../components/lag';
+import { SLOW_SECONDS, lowerBound } from '../components/lag';
 import { plural } from '../format';
 import { MoveDialog } from './move-dialog';
 import { ReaderCard } from './reader-card';
@@ -19,11 +19,11 @@ type Props = { stream: string; consumer: Consumer; mayMove: boolean };
 export function ConsumerCard({ stream, consumer, mayMove }: Props) {
   const { ConsumerName: name, Shards: shards, Lag: lag, Kind: kind } = consumer;
   const workers = new Set(shards.flatMap((shard) => shard.Owner ?? [])).size;
-  const isSlow = (lag?.Seconds ?? 0) >= SLOW_SECONDS;
+  const isSlow = lowerBound(shards).Seconds >= SLOW_SECONDS;
   return (
     <ReaderCard
       name={name}
-      level={isSlow ? 'Warning' : 'Ok'}
+      level={isSlow ? 'Warning' : lag && 'Ok'}
       kind={workers > 0 ? `${KIND[kind]}, ${plural(workers, 'worker')}` : KIND[kind]}
       lag={lag}
       stream={stream}

@@ -32,7 +32,10 @@ function readersOf(stream: StreamDetails): Reader[] {
 
 function Consumers({ stream, onChange }: { stream: StreamDetails; onChange: () => void }) {
   const readers = readersOf(stream);
-  if (readers.length === 0) return <p class="empty">Nothing reads this stream.</p>;
+  if (!stream.Allowed.includes('ListStreamConsumers')) return <p class="notice">You may not see the consumers of this stream.</p>;
+  if (readers.length === 0) {
+    return <p class="empty">No consumer is known. Those that only poll, without a lease table on this server, are not listed.</p>;
+  }
   return (
     <div class="column">
       {readers.map(({ name, pipe, consumer }) =>

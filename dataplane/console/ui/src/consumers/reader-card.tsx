@@ -10,7 +10,8 @@ import { LagBars, ShardLags } from './shard-lags';
 
 type Props = {
   name: string;
-  level: Level;
+  /** Null if it is unknown. */
+  level: Level | null;
   kind: ComponentChildren;
   lag: Lag | null;
   stream: string;
@@ -23,23 +24,24 @@ type Props = {
 export function ReaderCard({ name, level, kind, lag, stream, shards, isOpen, actions, children }: Props) {
   const target = useScrollTarget(name);
   const [isExpanded, setExpanded] = useState(isOpen);
+  const isSlow = level !== null && level !== 'Ok';
   return (
     <section class="card reader" {...target} aria-label={name}>
       <header>
         <div class="row">
           <h2>
-            <LevelMark level={level} /> {name}
+            {level && <LevelMark level={level} />} {name}
           </h2>
           <small>{kind}</small>
         </div>
-        <span class={`lag ${level === 'Ok' ? '' : `text-${level}`}`}>
-          <LagText lag={lag} />
+        <span class={`lag ${isSlow ? `text-${level}` : ''}`}>
+          <LagText lag={lag} shards={shards} />
         </span>
         {shards.length === 0 ? (
           <span />
         ) : (
           <button type="button" class="button quiet" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
-            <LagBars shards={shards} isSlow={level !== 'Ok'} />
+            <LagBars shards={shards} isSlow={isSlow} />
             By shard
           </button>
         )}

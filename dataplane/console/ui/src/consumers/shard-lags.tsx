@@ -15,7 +15,7 @@ export function LagBars({ shards, isSlow }: { shards: Consumer['Shards']; isSlow
       {shards.map((shard) => (
         <i
           key={shard.ShardId}
-          title={`${shortShardId(shard.ShardId)}: ${duration(seconds(shard.Lag))}`}
+          title={`${shortShardId(shard.ShardId)}: ${shard.Lag ? duration(shard.Lag.Seconds) : 'unknown'}`}
           style={{ height: `${Math.max(6, (seconds(shard.Lag) / most) * 100)}%` }}
         />
       ))}

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { asJson, decode, encode, hexDump, putCommand } from './content';
+import { asJson, decode, encode, hexDump } from './content';
+import { printJson } from './json';
 
 const record = (Data: string) => ({
   ShardId: 'shardId-000000000000',
@@ -14,18 +15,36 @@ const record = (Data: string) => ({
   Encodings: [],
 });
 
+function shown(text: string): string | undefined {
+  const { json } = decode(encode(text));
+  return json && printJson(json).replace(/\n */g, '');
+}
+
 test('data is JSON, text or bytes', () => {
-  assert.deepEqual(decode(encode('{"a": "ü"}')).json, { a: 'ü' });
-  assert.deepEqual([decode(encode('12')).json, decode(encode('12')).text], [undefined, '12']);
+  assert.equal(shown('{"a":"\\u00fc"}'), '{"a": "ü"}');
+  assert.deepEqual([shown('12'), decode(encode('12')).text], [undefined, '12']);
+  assert.equal(shown('{"a":'), undefined);
+  assert.equal(decode(encode('\ufeffa')).text, '\ufeffa');
   assert.equal(decode('AP8=').text, null);
   assert.equal(hexDump(decode('AP8h').bytes).trimEnd(), '000000  00 ff 21                                         ..!');
 });
 
-test('a record can be put again', () => {
-  assert.equal(
-    putCommand('clicks', record(encode('{"a":1}'))),
-    `aws kinesis put-record --stream-name clicks --partition-key 'it'\\''s' --data '{"a":1}' --cli-binary-format raw-in-base64-out`,
-  );
-  assert.ok(putCommand('clicks', record('AP8=')).endsWith(' --data AP8='));
-  assert.deepEqual(JSON.parse(asJson(record(encode('[1]')))).Data, [1]);
+test('JSON keeps its numbers, its names and their order', () => {
+  const text = '{"id": 9007199254740993,"2": [1.10,-0,1e400,{},[]],"1": null,"id": true,"": "]\\"}, :\\\\"}';
+  assert.equal(shown(text), text);
+  const copied = asJson(record(encode(text)));
+  assert.match(copied, /"id": 9007199254740993,/);
+  assert.deepEqual(JSON.parse(copied).Data, JSON.parse(text));
+});
+
+test('deep JSON is text', () => {
+  const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth);
+  assert.equal(shown(nested(64)), nested(64));
+  assert.equal(shown(nested(65)), undefined);
+  assert.equal(JSON.parse(asJson(record(encode(nested(5000))))).Data, nested(5000));
+});
+
+test('a large text is encoded', () => {
+  const text = 'ü'.repeat(200_000);
+  assert.equal(encode(text), Buffer.from(text).toString('base64'));
 });

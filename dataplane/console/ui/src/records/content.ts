@@ -1,35 +1,28 @@
 /** The data of a record as JSON, text or bytes. */
 
 import type { FoundRecord } from '../api/types';
+import { type Json, parseJson, printJson } from './json';
 
-export type Content = { bytes: Uint8Array; text: string | null; json: unknown };
+export type Content = { bytes: Uint8Array; text: string | null; json: Json | undefined };
 
 export function decode(base64: string): Content {
   const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   const text = textOf(bytes);
-  return { bytes, text, json: text === null ? undefined : jsonOf(text) };
+  return { bytes, text, json: text === null ? undefined : parseJson(text) };
 }
 
 function textOf(bytes: Uint8Array): string | null {
   try {
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    // `ignoreBOM` keeps a byte order mark in the text.
+    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     return /[\0-\x08\x0e-\x1f]/.test(text) ? null : text;
   } catch {
     return null;
   }
 }
 
-/** Only objects and lists: a number alone reads better as text. */
-function jsonOf(text: string): unknown {
-  if (!/^\s*[[{]/.test(text)) return undefined;
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
-
-export const encode = (text: string): string => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
+export const encode = (text: string): string =>
+  btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(''));
 
 const ROW = 16;
 
@@ -50,17 +43,10 @@ export function preview({ bytes, text }: Content, length = 240): string {
   return [...bytes.subarray(0, 32)].map((byte) => byte.toString(16).padStart(2, '0')).join(' ');
 }
 
-const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
-
-/** The command that puts the same record again. */
-export function putCommand(stream: string, record: FoundRecord): string {
-  const { text } = decode(record.Data);
-  const data = text === null ? record.Data : `${quote(text)} --cli-binary-format raw-in-base64-out`;
-  return `aws kinesis put-record --stream-name ${stream} --partition-key ${quote(record.PartitionKey ?? '')} --data ${data}`;
-}
-
-/** The record with its data as JSON or text where possible, for a person to read. */
+/** The record with its data as JSON, as text or as base64, for a person to read. */
 export function asJson({ Data, ...record }: FoundRecord): string {
   const { text, json } = decode(Data);
-  return JSON.stringify({ ...record, ArrivedAt: new Date(record.ArrivedAt).toISOString(), Data: json ?? text ?? Data }, null, 2);
+  const facts = { ...record, ArrivedAt: new Date(record.ArrivedAt).toISOString(), ...(text === null && { IsBase64: true }) };
+  const data = json ? printJson(json, '  ') : JSON.stringify(text ?? Data);
+  return `${JSON.stringify(facts, null, 2).slice(0, -'\n}'.length)},\n  "Data": ${data}\n}`;
 }

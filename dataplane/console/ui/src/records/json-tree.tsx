@@ -1,39 +1,26 @@
 /** JSON on several lines. Objects and lists can be folded. */
 
+import { type Json, brackets, printJson } from './json';
+
 const INDENT = 2;
 
-function Value({ value }: { value: unknown }) {
-  const kind = value === null ? 'null' : typeof value;
-  return <span class={`json-${kind}`}>{JSON.stringify(value)}</span>;
-}
+type Props = { value: Json; name?: string | null; isLast?: boolean; depth?: number };
 
-export function JsonTree({
-  value,
-  name,
-  isLast = true,
-  depth = 0,
-}: {
-  value: unknown;
-  name?: string;
-  isLast?: boolean;
-  depth?: number;
-}) {
-  const label = name === undefined ? null : <span class="json-name">{JSON.stringify(name)}: </span>;
+export function JsonTree({ value, name = null, isLast = true, depth = 0 }: Props) {
+  const label = name === null ? null : <span class="json-name">{name}: </span>;
   const comma = isLast ? '' : ',';
-  const isNested = typeof value === 'object' && value !== null && Object.keys(value).length > 0;
   const indent = { paddingLeft: `${depth === 0 ? 0 : INDENT}ch` };
-  if (!isNested) {
+  if (!('entries' in value) || value.entries.length === 0) {
     return (
       <div style={indent}>
         {label}
-        <Value value={value} />
+        <span class={`json-${value.kind}`}>{printJson(value)}</span>
         {comma}
       </div>
     );
   }
-  const isList = Array.isArray(value);
-  const entries = Object.entries(value);
-  const [opening, closing] = isList ? '[]' : '{}';
+  const { entries } = value;
+  const [opening, closing] = brackets(value);
   return (
     <details open style={indent}>
       <summary>
@@ -44,14 +31,8 @@ export function JsonTree({
           {comma}
         </span>
       </summary>
-      {entries.map(([key, entry], index) => (
-        <JsonTree
-          key={key}
-          value={entry}
-          {...(!isList && { name: key })}
-          isLast={index === entries.length - 1}
-          depth={depth + 1}
-        />
+      {entries.map((entry, index) => (
+        <JsonTree key={index} value={entry.value} name={entry.name} isLast={index === entries.length - 1} depth={depth + 1} />
       ))}
       {closing}
       {comma}

@@ -21,7 +21,7 @@ export function PutRecord({ stream, onDone }: { stream: string; onDone: () => vo
         >
           <label class="field">
             Partition key
-            <input required maxLength={256} value={key} onInput={(event) => setKey(event.currentTarget.value)} />
+            <input required value={key} onInput={(event) => setKey(event.currentTarget.value)} />
           </label>
           <label class="field">
             Data

@@ -1,11 +1,13 @@
 /** The whole of a record. */
 
 import { useState } from 'preact/hooks';
+import { session } from '../api/client';
 import type { FoundRecord } from '../api/types';
 import { CopyButton } from '../components/copy-button';
 import { bytes } from '../format';
-import { asJson, decode, hexDump, putCommand } from './content';
+import { asJson, decode, hexDump } from './content';
 import { JsonTree } from './json-tree';
+import { putCommand, putCommandOfVersion1, whyNoCommand } from './put-command';
 
 type View = 'JSON' | 'Text' | 'Hex';
 
@@ -18,6 +20,8 @@ export function RecordDetails({ stream, record }: { stream: string; record: Foun
   ];
   const [chosen, setChosen] = useState<View | null>(null);
   const view = chosen ?? views[0];
+  const target = { stream, endpoint: `http://${location.hostname}:${session.value?.ApiPort}`, region: session.value?.Region ?? '' };
+  const obstacle = whyNoCommand(record);
   return (
     <div class="record-details">
       <div class="row">
@@ -35,11 +39,12 @@ export function RecordDetails({ stream, record }: { stream: string; record: Foun
         </span>
         <span class="end">
           <CopyButton text={() => asJson(record)} label="Copy as JSON" />
-          <CopyButton text={() => putCommand(stream, record)} label="Copy as aws command" />
+          <CopyButton text={() => putCommand(target, record)} label="Copy as aws command" obstacle={obstacle} />
+          <CopyButton text={() => putCommandOfVersion1(target, record)} label="Copy for aws 1" obstacle={obstacle} />
         </span>
       </div>
       <div class="code" tabIndex={0} role="region" aria-label="Data">
-        {view === 'JSON' ? (
+        {view === 'JSON' && content.json ? (
           <JsonTree value={content.json} />
         ) : (
           <pre>{view === 'Text' ? content.text : hexDump(content.bytes)}</pre>

@@ -85,6 +85,9 @@ function Status({ search, criteria }: { search: RunningSearch; criteria: Criteri
             </span>
           </>
         )}
+        {progress.incomplete > 0 && (
+          <span class="text-Warning"> · {plural(progress.incomplete, 'record')} searched only in part: too large when decoded</span>
+        )}
       </div>
       {isRunning && !isNewest && (
         <button type="button" class="button quiet" onClick={stop}>

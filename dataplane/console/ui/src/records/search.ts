@@ -1,4 +1,4 @@
-/** Searches in steps of about a second, and says after each how far it is. */
+/** Searches in steps of less than a second, and says after each how far it is. */
 
 import { call, now } from '../api/client';
 import type { FoundRecord, Search } from '../api/types';
@@ -6,13 +6,23 @@ import type { FoundRecord, Search } from '../api/types';
 export type Progress = {
   records: FoundRecord[];
   searched: number;
+  /** Records that expand too far to be searched to their ends. */
+  incomplete: number;
   remaining: number;
   reachedAt: number | null;
   cursor: string | null;
   isAtEnd: boolean;
 };
 
-export const NOTHING: Progress = { records: [], searched: 0, remaining: 0, reachedAt: null, cursor: null, isAtEnd: false };
+export const NOTHING: Progress = {
+  records: [],
+  searched: 0,
+  incomplete: 0,
+  remaining: 0,
+  reachedAt: null,
+  cursor: null,
+  isAtEnd: false,
+};
 
 export const PAGE = 50;
 const MOST_NEWEST = 200;
@@ -24,6 +34,7 @@ async function step(search: Search, before: Progress, cancel: AbortSignal): Prom
   return {
     records: [...before.records, ...result.Records],
     searched: before.searched + result.SearchedRecords,
+    incomplete: before.incomplete + result.IncompleteRecords,
     remaining: result.RemainingRecords,
     reachedAt: result.ReachedAt ?? before.reachedAt,
     cursor: result.Cursor,

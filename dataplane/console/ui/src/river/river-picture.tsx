@@ -2,7 +2,7 @@
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { StreamHistory } from '../api/types';
-import { day, moment, percent, shortClock, shortShardId } from '../format';
+import { axisClock, day, moment, percent, shortShardId } from '../format';
 import { navigate, to } from '../router';
 import { isDark } from '../theme';
 import { draw } from './draw';
@@ -154,7 +154,7 @@ function TimeAxis({ history, width }: { history: StreamHistory; width: number })
     <ol class="time-axis" aria-hidden="true">
       {times.map((at) => (
         <li key={at} style={{ left: `${((at - history.Start) / length) * width}px` }}>
-          {step >= DAY_MS || new Date(at).getHours() + new Date(at).getMinutes() === 0 ? day(at) : shortClock(at)}
+          {step >= DAY_MS || at === new Date(at).setHours(0, 0, 0, 0) ? day(at) : axisClock(at, step)}
         </li>
       ))}
     </ol>

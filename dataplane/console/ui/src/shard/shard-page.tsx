@@ -100,10 +100,12 @@ function Traffic({ shard }: { shard: ShardDetails }) {
   const curve = shard.Curve;
   if (!curve) return <p class="muted">No traffic in the last 15 minutes.</p>;
   const common = { start: curve.Start, step: curve.Step };
+  const offered = curve.IncomingRecords.map((accepted, index) => accepted + (curve.ThrottledRecords[index] ?? 0));
   return (
     <>
-      <TrafficChart title="In" {...common} values={curve.IncomingBytes} limit={shard.Limits.WriteBytes} />
-      <TrafficChart title="Out" {...common} values={curve.OutgoingBytes} limit={shard.Limits.ReadBytes} />
+      <TrafficChart title="In" unit="bytes" {...common} values={curve.IncomingBytes} limit={shard.Limits.WriteBytes} />
+      <TrafficChart title="Records in, also throttled" unit="records" {...common} values={offered} limit={shard.Limits.WriteRecords} />
+      <TrafficChart title="Out" unit="bytes" {...common} values={curve.OutgoingBytes} limit={shard.Limits.ReadBytes} />
     </>
   );
 }
@@ -147,6 +149,7 @@ function Facts({ stream, shard }: { stream: string; shard: ShardDetails }) {
                   {PodName} {IsLeader && <small>leader</small>}
                 </div>
               ))}
+              {!shard.Replicas.some((it) => it.IsLeader) && <small>The leader is unknown.</small>}
             </dd>
           </>
         )}

@@ -2,17 +2,25 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
-import { bytesPerSecond, clock, percent, shortClock } from '../format';
+import { axisClock, bytesPerSecond, clock, percent, recordsPerSecond } from '../format';
 import { isDark } from '../theme';
 
 const HEIGHT = 160;
 
-type Props = { title: string; start: number; step: number; values: number[]; limit: number | null };
+type Unit = keyof typeof UNITS;
 
-/** Powers of two, so that the axis shows round sizes. */
-const INCREMENTS = Array.from({ length: 40 }, (_, exponent) => 2 ** exponent);
+type Props = { title: string; unit: Unit; start: number; step: number; values: number[]; limit: number | null };
 
-function options(width: number, limit: number | null, onPoint: (index: number | null) => void): uPlot.Options {
+/** The increments give the axis round values. */
+const UNITS = {
+  bytes: { format: bytesPerSecond, increments: Array.from({ length: 40 }, (_, exponent) => 2 ** exponent) },
+  records: {
+    format: recordsPerSecond,
+    increments: Array.from({ length: 9 }, (_, exponent) => [1, 2, 5].map((it) => it * 10 ** exponent)).flat(),
+  },
+};
+
+function options(width: number, unit: Unit, limit: number | null, onPoint: (index: number | null) => void): uPlot.Options {
   const style = getComputedStyle(document.documentElement);
   const probe = document.body.appendChild(document.createElement('i'));
   const colour = (name: string) => {
@@ -34,8 +42,13 @@ function options(width: number, limit: number | null, onPoint: (index: number | 
     cursor: { y: false, drag: { x: false, y: false } },
     scales: { y: { range: (_plot, _low, high) => [0, Math.max(high ?? 0, limit ?? 0) * 1.08 || 1] } },
     axes: [
-      { ...axis, size: 26, values: (_plot, times) => times.map((at) => shortClock(at * 1000)) },
-      { ...axis, size: 76, incrs: INCREMENTS, values: (_plot, values) => values.map(bytesPerSecond) },
+      {
+        ...axis,
+        size: 26,
+        space: 70,
+        values: (_plot, times, _axis, _space, step) => times.map((at) => axisClock(at * 1000, step * 1000)),
+      },
+      { ...axis, size: 76, incrs: UNITS[unit].increments, values: (_plot, values) => values.map(UNITS[unit].format) },
     ],
     series: [
       {},
@@ -48,7 +61,7 @@ function options(width: number, limit: number | null, onPoint: (index: number | 
   return result;
 }
 
-export function TrafficChart({ title, start, step, values, limit }: Props) {
+export function TrafficChart({ title, unit, start, step, values, limit }: Props) {
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const [point, setPoint] = useState<number | null>(null);
@@ -62,7 +75,7 @@ export function TrafficChart({ title, start, step, values, limit }: Props) {
     );
     void Promise.all([import('uplot'), import('uplot/dist/uPlot.min.css')]).then(([{ default: Plot }]) => {
       if (!isShown || !container.current) return;
-      plot.current = new Plot(options(container.current.clientWidth, limit, setPoint), data.current, container.current);
+      plot.current = new Plot(options(container.current.clientWidth, unit, limit, setPoint), data.current, container.current);
       observer.observe(container.current);
     });
     return () => {
@@ -71,7 +84,7 @@ export function TrafficChart({ title, start, step, values, limit }: Props) {
       plot.current?.destroy();
       plot.current = null;
     };
-  }, [isDark.value, limit]);
+  }, [isDark.value, unit, limit]);
   useEffect(() => plot.current?.setData(data.current), [start, values]);
 
   const index = point ?? values.length - 1;
@@ -79,9 +92,9 @@ export function TrafficChart({ title, start, step, values, limit }: Props) {
   return (
     <figure class="traffic-chart">
       <figcaption>
-        <b>{title}</b> {bytesPerSecond(value)}
+        <b>{title}</b> {UNITS[unit].format(value)}
         <span class="muted">
-          {limit !== null && ` of ${bytesPerSecond(limit)}, ${percent(value / limit)}`}
+          {limit !== null && ` of ${UNITS[unit].format(limit)}, ${percent(value / limit)}`}
           {point !== null && ` at ${clock(start + index * step)}`}
         </span>
       </figcaption>

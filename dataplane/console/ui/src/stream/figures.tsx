@@ -10,6 +10,8 @@ import { to } from '../router';
 import { HOT_SHARE } from '../shard/hot-keys';
 import { headline } from './reasons';
 
+const RESHARDS_KEPT_SECONDS = 7 * 24 * 3600;
+
 function Figure({ title, value, children }: { title: string; value: ComponentChildren; children?: ComponentChildren }) {
   return (
     <div>
@@ -22,9 +24,16 @@ function Figure({ title, value, children }: { title: string; value: ComponentChi
   );
 }
 
+function WorstLag({ stream }: { stream: StreamDetails }) {
+  const lag = stream.WorstConsumer?.Lag;
+  if (!lag) return <>{stream.HasUnknownLag || !stream.Allowed.includes('ListStreamConsumers') ? 'unknown' : 'none'}</>;
+  if (lag.Records === 0) return <>up to date</>;
+  const behind = lag.Seconds < 1 ? plural(lag.Records, 'record') : duration(lag.Seconds);
+  return <span class={lag.Seconds >= SLOW_SECONDS ? 'text-Error' : ''}>{behind} behind</span>;
+}
+
 export function Figures({ stream }: { stream: StreamDetails }) {
   const worst = stream.WorstConsumer;
-  const isSlow = worst !== null && worst.Lag.Seconds >= SLOW_SECONDS;
   const lastReshard = stream.Reshards.at(-1);
   const hottest = stream.HottestKeys;
   const key = hottest?.Keys[0];
@@ -52,18 +61,9 @@ export function Figures({ stream }: { stream: StreamDetails }) {
             {headline(lastReshard)}, <Ago at={lastReshard.StartedAt} now={stream.Now} />
           </a>
         )}
-        {!lastReshard && 'unchanged for 7 days'}
+        {!lastReshard && `unchanged for ${duration(Math.min((stream.Now - stream.CreatedAt) / 1000, RESHARDS_KEPT_SECONDS))}`}
       </Figure>
-      <Figure
-        title="Slowest consumer"
-        value={
-          worst ? (
-            <span class={isSlow ? 'text-Error' : ''}>{isSlow ? `${duration(worst.Lag.Seconds)} behind` : 'up to date'}</span>
-          ) : (
-            'none'
-          )
-        }
-      >
+      <Figure title="Slowest consumer" value={<WorstLag stream={stream} />}>
         {worst && (
           <a href={`${to('streams', stream.StreamName, 'consumers')}#${encodeURIComponent(worst.ConsumerName)}`}>
             {worst.ConsumerName}

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Reshard } from '../api/types';
-import { explain, readable } from './reasons';
+import { aboutHotKey, explain, readable } from './reasons';
 
 const reshard = (trigger: string, reason: string, before: number, after: number): Reshard => ({
   ReshardId: 1,
@@ -18,7 +18,7 @@ test('the autoscaler gives its measurements', () => {
     'WriteLoadHigh: 1 to 2 shards (write load of 1.20 shards, 3.0 % refused); shardId-000000000000 split into 2 (by load)';
   assert.deepEqual(explain(reshard('WriteLoadHigh', reason, 1, 2)), {
     headline: 'Split because the write load was high',
-    details: ['the load would fill 1.2 shards, 3.0 % throttled', '…000 split into 2 (by load)'],
+    details: ['All shards together: on average 120 % of the limit of one, 3.0 % throttled', 'Shard …000 split into 2 (by load)'],
   });
 });
 
@@ -26,10 +26,11 @@ test('loads are shares of a limit', () => {
   const split = '…033 split into 2 (by load): load 1.31 of its limit over 15 s, 0.98 over 60 s, 3 % refused, 0.95 expected';
   assert.equal(
     readable(split),
-    '…033 split into 2 (by load): 131 % of its limit over 15 s, 98 % over 60 s, 3 % throttled, 95 % expected soon',
+    'Shard …033 split into 2 (by load): 131 % of its limit over 15 s, 98 % over 60 s, 3 % throttled, 95 % expected soon',
   );
+  assert.doesNotMatch(readable(`${split}; ${split}`), /\d\.\d/);
   const merge = '…014 and …015 merged: together 0.46 of the limit of one shard, low for 60 s';
-  assert.equal(readable(merge), '…014 and …015 merged: together 46 % of the limit of one shard, for 60 s');
+  assert.equal(readable(merge), 'Shard …014 and …015 merged: together 46 % of the limit of one shard, for 60 s');
 });
 
 test('a caller has a name', () => {
@@ -41,4 +42,11 @@ test('a caller has a name', () => {
 test('a decision is a sentence', () => {
   assert.equal(readable('WriteLoadLow: 3 to 2 shards'), 'Because the write load was low: 3 to 2 shards');
   assert.equal(readable('no decision'), 'no decision');
+});
+
+test('a hot key has its name', () => {
+  const finding = 'the partition key with hash 123456789012 has a load of 1.35 of the limit of a shard';
+  const keys = [{ PartitionKey: '$& shardId-000000000001', HashKey: '123456789012', Share: 1 }];
+  assert.equal(aboutHotKey(finding, keys), 'The partition key “$& shardId-000000000001” has 135 % of the limit of a shard');
+  assert.equal(aboutHotKey(finding, []), 'The partition key with hash 12345678… has 135 % of the limit of a shard');
 });

@@ -1,6 +1,6 @@
 /** Why the number of shards changed, as sentences. */
 
-import type { Reshard } from '../api/types';
+import type { HotKey, Reshard } from '../api/types';
 import { userName, shorten } from '../format';
 
 const BECAUSE: Record<string, string> = {
@@ -17,17 +17,20 @@ const CALLER = /^by (arn:\S+)$/;
 
 const percent = (share: string) => `${Math.round(Number(share) * 100)} %`;
 
+const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
 /** The measurements of the autoscaler in the words of the console. */
 const plain = (text: string): string =>
   text
-    .replace(/write load of ([\d.]+) shards/, (_, shards) => `the load would fill ${Number(shards).toFixed(1)} shards`)
-    .replace(/load ([\d.]+) of its limit over 15 s, ([\d.]+) over 60 s/, (_, fast, slow) =>
+    .replace(/write load of ([\d.]+) shards/, (_, shards) => `all shards together: on average ${percent(shards)} of the limit of one`)
+    .replace(/a load of ([\d.]+) of/g, (_, load) => `${percent(load)} of`)
+    .replace(/load ([\d.]+) of its limit over 15 s, ([\d.]+) over 60 s/g, (_, fast, slow) =>
       `${percent(fast)} of its limit over 15 s, ${percent(slow)} over 60 s`,
     )
     // Earlier releases stored this word.
     .replace(/% refused/g, '% throttled')
-    .replace(/, ([\d.]+) expected/, (_, demand) => `, ${percent(demand)} expected soon`)
-    .replace(/([\d.]+) of the limit of one shard, low/, (_, sum) => `${percent(sum)} of the limit of one shard,`);
+    .replace(/, ([\d.]+) expected/g, (_, demand) => `, ${percent(demand)} expected soon`)
+    .replace(/([\d.]+) of the limit of one shard, low/g, (_, sum) => `${percent(sum)} of the limit of one shard,`);
 
 /** The sentences after the word that `headline` explains, without the numbers of shards beside it. */
 function sentencesOf(reason: string): string[] {
@@ -52,12 +55,21 @@ export function headline({
 
 export const explain = (reshard: Reshard) => ({
   headline: headline(reshard),
-  details: sentencesOf(reshard.Reason).filter((sentence) => sentence !== reshard.Trigger),
+  details: sentencesOf(reshard.Reason)
+    .filter((sentence) => sentence !== reshard.Trigger)
+    .map(capitalized),
 });
 
 /** A decision of the autoscaler in one sentence. */
 export function readable(decision: string): string {
   const text = plain(shorten(decision));
   const because = BECAUSE[/^\w+/.exec(text)?.[0] ?? ''];
-  return because ? text.replace(/^\w+/, because.charAt(0).toUpperCase() + because.slice(1)) : text;
+  return because ? text.replace(/^\w+/, capitalized(because)) : text;
 }
+
+/** What the autoscaler says about a hot key. It knows only the hash, so the name comes from `keys`. */
+export const aboutHotKey = (finding: string, keys: HotKey[]): string =>
+  capitalized(plain(shorten(finding))).replace(/with hash (\d+)/g, (_, hash: string) => {
+    const name = keys.find((key) => key.HashKey === hash)?.PartitionKey ?? null;
+    return name === null ? `with hash ${hash.slice(0, 8)}…` : `“${name}”`;
+  });

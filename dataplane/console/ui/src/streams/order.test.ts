@@ -14,6 +14,7 @@ const stream = (StreamName: string, Level: Level, IncomingBytes: number, seconds
   OutgoingBytes: 0,
   ThrottledRecords: 0,
   WorstConsumer: seconds === null ? null : { ConsumerName: 'c', Lag: { Records: 1, Seconds: seconds } },
+  HasUnknownLag: false,
   Health: { Level, Text: '' },
 });
 

@@ -69,6 +69,7 @@ function Row({ stream, place }: { stream: StreamStatus; place: number }) {
       <Traffic name="in" rate={stream.IncomingBytes} values={curve?.IncomingBytes} />
       <Traffic name="out" rate={stream.OutgoingBytes} values={curve?.OutgoingBytes} />
       <td class="lag">
+        {!worst && stream.HasUnknownLag && <span class="muted">unknown</span>}
         {worst && (
           <div>
             <span class={worst.Lag.Seconds >= SLOW_SECONDS ? 'text-Error' : 'muted'}>{duration(worst.Lag.Seconds)}</span>

@@ -1,7 +1,6 @@
 /** One line about all streams. */
 
 import type { StreamStatus } from '../api/types';
-import { SLOW_SECONDS } from '../components/lag';
 import { bytesPerSecond, duration, plural, recordsPerSecond } from '../format';
 import { to } from '../router';
 
@@ -35,7 +34,7 @@ export function Totals({ streams }: { streams: StreamStatus[] }) {
           <b class="text-Warning">{recordsPerSecond(throttled)}</b> throttled
         </li>
       )}
-      {slowest && worst && worst.Lag.Seconds >= SLOW_SECONDS && (
+      {slowest && worst && (
         <li>
           slowest consumer <a href={to('streams', slowest.StreamName, 'consumers')}>{worst.ConsumerName}</a>,{' '}
           {duration(worst.Lag.Seconds)} behind

@@ -4,16 +4,24 @@
 //! fields of a pattern must match, and one pattern of a filter.
 //! Source: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-create-pattern-operators.html>
 
+mod data;
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anabranch_crds::refusal;
 use anabranch_wire::Aggregate;
 use anabranch_wire::shapes::Record;
-use serde_json::{Map, Value};
+use serde_json::{Map, Number, Value};
 
 /// The patterns of a pipe. Without patterns, all records match.
 #[derive(Debug, Default)]
-pub(crate) struct Filter(Vec<Node>);
+pub(crate) struct Filter {
+    patterns: Vec<Node>,
+    /// The names of all fields in the patterns.
+    names: BTreeSet<String>,
+}
 
 #[derive(Debug)]
 enum Node {
@@ -32,7 +40,7 @@ enum Test {
     Prefix(String),
     Suffix(String),
     Wildcard(String),
-    Numeric(Vec<(Comparison, f64)>),
+    Numeric(Vec<(Comparison, Number)>),
     Cidr(IpAddr, u32),
     Exists(bool),
     AnythingBut(Vec<Test>),
@@ -56,12 +64,17 @@ impl Filter {
             let data = data.ok_or_else(|| format!("{pattern}: {}", refusal::PIPE_FILTER))?;
             node(data).map_err(|reason| format!("{pattern}: {reason}"))
         });
-        parsed.collect::<Result<_, _>>().map(Self)
+        let patterns: Vec<Node> = parsed.collect::<Result<_, _>>()?;
+        let mut names = BTreeSet::new();
+        for pattern in &patterns {
+            pattern.add_names(&mut names);
+        }
+        Ok(Self { patterns, names })
     }
 
     /// The record, or those of the records packed into it that match. `None` if nothing does.
     pub(crate) fn apply(&self, record: Record) -> Option<Record> {
-        if self.0.is_empty() {
+        if self.patterns.is_empty() {
             return Some(record);
         }
         let Some(packed) = Aggregate::parse(&record.data) else {
@@ -73,12 +86,12 @@ impl Filter {
     }
 
     /// Whether the data of a record matches. Data that is not JSON matches only if there are no patterns, as in AWS.
-    fn matches(&self, data: &[u8]) -> bool {
-        if self.0.is_empty() {
+    pub(crate) fn matches(&self, data: &[u8]) -> bool {
+        if self.patterns.is_empty() {
             return true;
         }
-        let data: Result<Value, _> = serde_json::from_slice(data);
-        data.is_ok_and(|data| self.0.iter().any(|node| node.matches(Some(&data))))
+        let data = data::parse(data, &self.names);
+        data.is_some_and(|data| self.patterns.iter().any(|node| node.matches(Some(&data))))
     }
 }
 
@@ -155,7 +168,7 @@ fn numeric(argument: &Value) -> Option<Test> {
             ">=" => Comparison::GreaterOrEqual,
             _ => return None,
         };
-        Some((comparison, number.as_f64()?))
+        Some((comparison, number.as_number()?.clone()))
     });
     comparisons.collect::<Option<_>>().map(Test::Numeric)
 }
@@ -169,6 +182,23 @@ fn cidr(text: &str) -> Option<Test> {
 }
 
 impl Node {
+    fn add_names(&self, names: &mut BTreeSet<String>) {
+        match self {
+            Self::Fields(nodes) => {
+                for (name, node) in nodes {
+                    names.insert(name.clone());
+                    node.add_names(names);
+                }
+            }
+            Self::Any(nodes) => {
+                for node in nodes {
+                    node.add_names(names);
+                }
+            }
+            Self::Leaf(_) => {}
+        }
+    }
+
     fn matches(&self, value: Option<&Value>) -> bool {
         match self {
             Self::Fields(nodes) => {
@@ -207,18 +237,19 @@ impl Test {
         };
         let text = value.as_str();
         match self {
-            Self::Equals(expected) => {
-                value == expected || value.is_number() && value.as_f64() == expected.as_f64()
-            }
+            Self::Equals(Value::Number(expected)) => value
+                .as_number()
+                .is_some_and(|number| Comparison::Equal.holds(number, expected)),
+            Self::Equals(expected) => value == expected,
             Self::EqualsIgnoreCase(expected) => {
                 text.is_some_and(|text| text.to_lowercase() == *expected)
             }
             Self::Prefix(prefix) => text.is_some_and(|text| text.starts_with(prefix)),
             Self::Suffix(suffix) => text.is_some_and(|text| text.ends_with(suffix)),
             Self::Wildcard(pattern) => text.is_some_and(|text| wildcard(pattern, text)),
-            Self::Numeric(comparisons) => value.as_f64().is_some_and(|number| {
+            Self::Numeric(comparisons) => value.as_number().is_some_and(|number| {
                 let mut comparisons = comparisons.iter();
-                comparisons.all(|(comparison, limit)| comparison.holds(number, *limit))
+                comparisons.all(|(comparison, limit)| comparison.holds(number, limit))
             }),
             Self::Cidr(network, bits) => text
                 .and_then(|text| text.parse().ok())
@@ -230,16 +261,26 @@ impl Test {
 }
 
 impl Comparison {
-    #[allow(clippy::float_cmp, reason = "`=` compares the numbers as written")]
-    fn holds(self, number: f64, limit: f64) -> bool {
-        match self {
-            Self::Equal => number == limit,
-            Self::Less => number < limit,
-            Self::LessOrEqual => number <= limit,
-            Self::Greater => number > limit,
-            Self::GreaterOrEqual => number >= limit,
-        }
+    fn holds(self, number: &Number, limit: &Number) -> bool {
+        compare(number, limit).is_some_and(|order| match self {
+            Self::Equal => order.is_eq(),
+            Self::Less => order.is_lt(),
+            Self::LessOrEqual => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::GreaterOrEqual => order.is_ge(),
+        })
     }
+}
+
+/// Compares without rounding: a float cannot tell neighbouring integers above 2^53 apart.
+fn compare(left: &Number, right: &Number) -> Option<Ordering> {
+    #[allow(
+        clippy::cast_possible_truncation,
+        reason = "the floats decide unless both are the same whole number"
+    )]
+    let whole = |number: &Number| number.as_i128().or_else(|| Some(number.as_f64()? as i128));
+    let rounded = left.as_f64()?.partial_cmp(&right.as_f64()?)?;
+    Some(rounded.then(whole(left)?.cmp(&whole(right)?)))
 }
 
 /// Whether `text` matches a pattern in which `*` stands for any characters.
@@ -344,6 +385,37 @@ mod tests {
         ] {
             assert_eq!(matches(&pattern, &payment), expected, "{pattern}");
         }
+    }
+
+    #[test]
+    fn neighbouring_64_bit_integers_differ() {
+        for id in [json!(i64::MIN + 1), json!(1_u64 << 53), json!(u64::MAX - 1)] {
+            let exact = id.as_number().and_then(Number::as_i128).expect("whole");
+            for step in [-1, 0, 1] {
+                let data = json!({ "id": Number::from_i128(exact + step) });
+                let passes = |test: Value| matches(&json!({ "id": [test] }), &data);
+                assert_eq!(passes(id.clone()), step == 0);
+                assert_eq!(passes(json!({ "anything-but": id })), step != 0);
+                assert_eq!(passes(json!({ "numeric": [">", id] })), step > 0);
+                assert_eq!(passes(json!({ "numeric": ["<=", id] })), step <= 0);
+            }
+        }
+        assert!(matches(&json!({ "n": [300] }), &json!({ "n": 3.0e2 })));
+    }
+
+    #[test]
+    fn what_a_pattern_does_not_test_hides_no_record() {
+        let filter = Filter::parse(&[json!({ "data": { "a": [1] } })]).expect("a pattern");
+        let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
+        for data in [
+            "\u{feff}{\"a\": 1}".to_owned(),
+            format!(r#"{{"b": {deep}, "a": 1}}"#),
+            format!(r#"{{"a": [{deep}, 1]}}"#),
+            r#"{"b": [1e999, "\ud83c"], "a": 1}"#.to_owned(),
+        ] {
+            assert!(filter.matches(data.as_bytes()));
+        }
+        assert!(!filter.matches(br#"{"a": 1, "b": [}"#));
     }
 
     #[test]

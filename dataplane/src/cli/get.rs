@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::time::SystemTime;
 
-use anabranch_client::command::{ClientArgs, Failure, Outcome, OutputArgs};
+use anabranch_client::command::{ClientArgs, Destination, Failure, Outcome, OutputArgs};
 use anabranch_client::{POSITION_FORMATS, Position};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput};
@@ -63,6 +63,7 @@ pub(super) async fn run(args: GetArgs) -> Result<Outcome, Failure> {
     let style = RecordStyle {
         output: args.output.output,
         verbose: args.verbose,
+        destination: Destination::stdout(),
     };
     let mut left = args.limit;
     let mut calls = 0;

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::command::{
-    ClientArgs, Failure, Outcome, OutputArgs, group_digits, parse_duration, print_line,
+    ClientArgs, Destination, Failure, Outcome, OutputArgs, group_digits, parse_duration, print_line,
 };
 use anabranch_client::{Operation, POSITION_FORMATS, Position, rfc3339, timestamp};
 use anabranch_crds::{DesiredPipe, Manifests, Pipe};
@@ -200,6 +200,8 @@ async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
                 Preview::Refused(reason) => format!("rejected: {reason}"),
             };
             let (shard, number) = (record.shard, record.sequence_number);
+            let data = Destination::stdout().field(&data);
+            let result = Destination::stdout().field(&result);
             // The output may be closed.
             let _ = print_line(&format!("{shard} {number} {data}\n    {result}"));
         };
@@ -353,15 +355,16 @@ async fn replay_failures(args: ReplayArgs) -> Result<Outcome, Failure> {
     let replayed = replay(&kinesis, &args.stream, args.from).await;
     let replayed = replayed.map_err(|error| Failure::Other(anyhow::Error::msg(error)))?;
     let records = group_digits(replayed.records as u64);
-    print_line(&format!(
+    // A closed output must not turn a partial replay into a success.
+    let _ = print_line(&format!(
         "{records} records are in their streams again; next time, use --from {started}"
-    ))?;
+    ));
     if replayed.incomplete > 0 {
         let text = format!(
             "{} failure records name only the sequence numbers of their records, which are too large: read them with `anabranch get`",
             replayed.incomplete
         );
-        print_line(&text)?;
+        let _ = print_line(&text);
         return Ok(Outcome::Partly);
     }
     Ok(Outcome::Done)

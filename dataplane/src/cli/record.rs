@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use anabranch_client::command::Output;
+use anabranch_client::command::{Destination, Output};
 use anabranch_client::rfc3339;
 use anabranch_wire::shapes::Record;
 use serde_json::{Map, Value, json};
@@ -12,18 +12,22 @@ pub(super) struct RecordStyle {
     pub(super) output: Output,
     /// Text output only: print time, shard, sequence number and partition key before the data.
     pub(super) verbose: bool,
+    pub(super) destination: Destination,
 }
 
 impl RecordStyle {
     /// Writes one record and a line feed.
     pub(super) fn write(self, to: &mut impl Write, shard: &str, record: &Record) -> io::Result<()> {
         match self.output {
-            Output::Json => writeln!(to, "{}", as_json(shard, record)),
+            Output::Json => {
+                let line = as_json(shard, record).to_string();
+                writeln!(to, "{}", self.destination.text(&line))
+            }
             Output::Text => {
                 if self.verbose {
-                    write!(to, "{}", heading(shard, record))?;
+                    write!(to, "{}\t", self.destination.field(&heading(shard, record)))?;
                 }
-                to.write_all(&record.data.0)?;
+                to.write_all(&self.destination.data(&record.data.0))?;
                 to.write_all(b"\n")
             }
         }
@@ -35,7 +39,7 @@ fn heading(shard: &str, record: &Record) -> String {
         .approximate_arrival_timestamp
         .map_or_else(|| "-".to_owned(), rfc3339);
     let key = record.partition_key.as_deref().unwrap_or("-");
-    format!("{time}  {shard}  {}  {key}\t", record.sequence_number)
+    format!("{time}  {shard}  {}  {key}", record.sequence_number)
 }
 
 /// UTF-8 data is written as `data`, other data in base64 as `dataBase64`, so that a reader can tell them apart.
@@ -93,11 +97,13 @@ mod tests {
         let plain = RecordStyle {
             output: Output::Text,
             verbose: false,
+            destination: Destination::Exact,
         };
         assert_eq!(written(plain, b"hello"), "hello\n");
         let verbose = RecordStyle {
             output: Output::Text,
             verbose: true,
+            destination: Destination::Exact,
         };
         assert_eq!(
             written(verbose, b"hello"),
@@ -110,6 +116,7 @@ mod tests {
         let style = RecordStyle {
             output: Output::Json,
             verbose: false,
+            destination: Destination::Exact,
         };
         assert!(written(style, b"hello").contains(r#""data":"hello""#));
         assert!(written(style, b"\xff\x00").contains(r#""dataBase64":"/wA=""#));

@@ -4,7 +4,9 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_client::command::{ClientArgs, Failure, Outcome, OutputArgs, parse_duration};
+use anabranch_client::command::{
+    ClientArgs, Destination, Failure, Outcome, OutputArgs, parse_duration,
+};
 use anabranch_client::{
     POSITION_FORMATS, Position, ReadOptions, StreamEvent, StreamReader, list_shards, stream_summary,
 };
@@ -115,6 +117,7 @@ async fn print_all(args: &TailArgs, mut reader: StreamReader) -> Result<Outcome,
     let style = RecordStyle {
         output: args.output.output,
         verbose: args.verbose,
+        destination: Destination::stdout(),
     };
     let mut left = args.count.unwrap_or(u64::MAX);
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());

@@ -5,15 +5,18 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+use super::print_message;
 use crate::CallError;
 
-/// Result of a command that did not fail.
+/// Result of a command that has nothing more to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// The command completed.
     Done,
     /// Some parts failed, and the command has already reported them.
     Partly,
+    /// Nothing succeeded, and the command has already reported why.
+    Failed,
     /// The user pressed ^C.
     Interrupted,
 }
@@ -23,6 +26,7 @@ impl Outcome {
         match self {
             Self::Done => ExitCode::SUCCESS,
             Self::Partly => ExitCode::from(3),
+            Self::Failed => ExitCode::FAILURE,
             Self::Interrupted => ExitCode::from(130),
         }
     }
@@ -67,7 +71,7 @@ impl Failure {
                 ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
             }
             Self::Usage(message) => {
-                eprintln!("error: {message}");
+                print_message(&format!("error: {message}"));
                 ExitCode::from(2)
             }
             // `anabranch tail | head`: `head` has read all it needs.
@@ -79,9 +83,9 @@ impl Failure {
     }
 
     fn failed(message: &str, hint: Option<&str>) -> ExitCode {
-        eprintln!("error: {message}");
+        print_message(&format!("error: {message}"));
         if let Some(hint) = hint {
-            eprintln!(" hint: {hint}");
+            print_message(&format!(" hint: {hint}"));
         }
         ExitCode::FAILURE
     }

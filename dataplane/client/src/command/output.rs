@@ -6,6 +6,8 @@ use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
 
+use super::Destination;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     Text,
@@ -35,7 +37,7 @@ impl OutputArgs {
     /// Prints a status message to standard error, unless the output is JSON or `--quiet` is set.
     pub fn print_status(&self, text: &str) {
         if !self.quiet && self.output == Output::Text {
-            eprintln!("{text}");
+            print_message(text);
         }
     }
 
@@ -61,9 +63,15 @@ impl OutputArgs {
     }
 }
 
-/// Prints one line to standard output.
+/// Prints one line to standard output. A terminal gets control characters escaped.
 pub fn print_line(text: &str) -> io::Result<()> {
-    writeln!(io::stdout().lock(), "{text}")
+    writeln!(io::stdout().lock(), "{}", Destination::stdout().text(text))
+}
+
+/// Prints one line to standard error. A terminal gets control characters escaped.
+pub fn print_message(text: &str) {
+    // A closed standard error must not end a command, or change its exit code.
+    let _ = writeln!(io::stderr().lock(), "{}", Destination::stderr().text(text));
 }
 
 /// Prints one JSON document, indented, to standard output.
@@ -71,8 +79,13 @@ pub fn print_json(value: &Value) -> io::Result<()> {
     print_line(&format!("{value:#}"))
 }
 
-/// Formats rows as aligned columns. The last cell of a row does not widen its column.
+/// Formats rows as aligned columns for standard output. The last cell of a row does not widen its column.
 pub fn align_columns(rows: &[Vec<String>]) -> String {
+    let destination = Destination::stdout();
+    let rows: Vec<Vec<_>> = rows
+        .iter()
+        .map(|row| row.iter().map(|cell| destination.field(cell)).collect())
+        .collect();
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
         let cells = rows
@@ -83,7 +96,7 @@ pub fn align_columns(rows: &[Vec<String>]) -> String {
     };
     let widths: Vec<usize> = (0..count).map(width).collect();
     let mut text = String::new();
-    for row in rows {
+    for row in &rows {
         let padded = row
             .iter()
             .zip(&widths)

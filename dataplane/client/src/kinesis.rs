@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use anabranch_wire::service::OWN_TARGET_PREFIX;
+use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
 use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, pipe_state};
 use bytes::Bytes;
@@ -71,6 +72,15 @@ impl From<Action> for Operation {
     }
 }
 
+/// What a server promises about the records of one partition key within a `PutRecords` call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyOrder {
+    /// They are written in their order. If one fails, the later ones fail too.
+    Kept,
+    /// Nothing, as at AWS.
+    Unknown,
+}
+
 /// A client of one endpoint. Shared references can make concurrent calls.
 #[derive(Debug)]
 pub struct Kinesis {
@@ -135,7 +145,33 @@ impl Kinesis {
     ) -> Result<O, CallError> {
         let operation = operation.into();
         let body = self.encode(operation, input);
-        self.decode(operation, &self.send(operation, body).await?)
+        self.decode(operation, self.send(operation, body).await?.body())
+    }
+
+    /// Calls `PutRecords` without any retry. The output has one result for each record.
+    pub async fn put_records(
+        &self,
+        input: &PutRecordsInput,
+    ) -> Result<(PutRecordsOutput, KeyOrder), CallError> {
+        let operation = Action::PutRecords.into();
+        let response = self.send(operation, self.encode(operation, input)).await?;
+        let output: PutRecordsOutput = self.decode(operation, response.body())?;
+        let (results, records) = (output.records.len(), input.records.len());
+        if results != records {
+            return Err(CallError::Unreadable {
+                action: operation.name,
+                reason: format!("{results} results for {records} records"),
+            });
+        }
+        let order = if response
+            .headers()
+            .contains_key(PutRecordsOutput::KEY_ORDER_HEADER)
+        {
+            KeyOrder::Kept
+        } else {
+            KeyOrder::Unknown
+        };
+        Ok((output, order))
     }
 
     /// Calls `SubscribeToShard` and returns the open event stream.
@@ -170,17 +206,17 @@ impl Kinesis {
                     .await;
                     retries += 1;
                 }
-                result => return result,
+                result => return result.map(Response::into_body),
             }
         }
     }
 
-    async fn send(&self, operation: Operation, body: Bytes) -> Result<Bytes, CallError> {
+    async fn send(&self, operation: Operation, body: Bytes) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
             let (response, sender) = self.open(operation, body).await?;
             let (head, body) = self.read(operation, response, sender).await?;
             if head.status.is_success() {
-                Ok(body)
+                Ok(Response::from_parts(head, body))
             } else {
                 Err(self.service_error(operation, &head, &body))
             }

@@ -90,7 +90,7 @@ pub use call_error::CallError;
 pub use consumer::RegisteredConsumer;
 pub use credentials::Credentials;
 pub use endpoint::{Endpoint, Scheme};
-pub use kinesis::{Kinesis, Operation};
+pub use kinesis::{KeyOrder, Kinesis, Operation};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
 pub use stream_reader::{

@@ -1,150 +1,208 @@
-//! Groups records into batches for `PutRecords` calls.
+//! The records that `put` has read and not yet written, and which of them the next `PutRecords` call may take.
 
-use anabranch_wire::shapes::{PutRecordsOutput, PutRecordsRequestEntry};
+use std::collections::HashSet;
+
+use anabranch_client::KeyOrder;
+use anabranch_wire::shapes::{PutRecordsRequestEntry, PutRecordsResultEntry};
 
 /// Maximum records in one `PutRecords` call.
-const RECORDS_MAX: usize = 500;
+pub(super) const RECORDS_MAX: usize = 500;
 
 /// Maximum bytes of data and partition keys in one call. AWS accepts 10 MiB since 2025, but older servers only 5 MiB.
 const BYTES_MAX: usize = 5 << 20;
 
-/// The records of the next call.
+/// A record that is not known to be written.
+#[derive(Debug)]
+pub(super) struct Pending {
+    /// Its line in the input, from 1.
+    pub(super) line: u64,
+    pub(super) entry: PutRecordsRequestEntry,
+    /// A call with this record has an unknown outcome.
+    pub(super) may_be_written: bool,
+}
+
+impl Pending {
+    fn key(&self) -> &str {
+        self.entry.partition_key.as_deref().unwrap_or_default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.entry.data.len() + self.key().len()
+    }
+}
+
+/// Pending records in the order of the input. All of them fit one call.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
-    entries: Vec<PutRecordsRequestEntry>,
+    records: Vec<Pending>,
     bytes: usize,
 }
 
+/// The effect of one response.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Settled {
+    pub(super) written: u64,
+    /// The data of the written records.
+    pub(super) bytes: u64,
+    /// Written records that an earlier call may have written too.
+    pub(super) maybe_twice: u64,
+    pub(super) failed: u64,
+    /// Error type and message of the first failed record.
+    pub(super) reason: Option<String>,
+    /// The first line that was written although an earlier line of its key failed.
+    pub(super) overtaking_line: Option<u64>,
+}
+
 impl Batch {
-    /// Adds a record. If it does not fit, returns the previous records and starts a new batch with it.
-    pub(super) fn push(
-        &mut self,
-        entry: PutRecordsRequestEntry,
-    ) -> Option<Vec<PutRecordsRequestEntry>> {
-        let bytes = entry.data.len() + entry.partition_key.as_deref().map_or(0, str::len);
-        let full = self.entries.len() == RECORDS_MAX
-            || (self.bytes + bytes > BYTES_MAX && !self.entries.is_empty());
-        let previous = if full { self.take() } else { None };
-        self.bytes += bytes;
-        self.entries.push(entry);
-        previous
+    pub(super) fn has_room_for(&self, record: &Pending) -> bool {
+        self.records.is_empty()
+            || (self.records.len() < RECORDS_MAX && self.bytes + record.bytes() <= BYTES_MAX)
     }
 
-    /// Takes all records out of the batch. `None` if it is empty.
-    pub(super) fn take(&mut self) -> Option<Vec<PutRecordsRequestEntry>> {
-        self.bytes = 0;
-        let entries = std::mem::take(&mut self.entries);
-        if entries.is_empty() {
-            None
-        } else {
-            Some(entries)
+    pub(super) fn push(&mut self, record: Pending) {
+        self.bytes += record.bytes();
+        self.records.push(record);
+    }
+
+    pub(super) fn records(&self) -> &[Pending] {
+        &self.records
+    }
+
+    /// The positions of the records for the next call. Unless the server keeps the order, the call has only the first record of
+    /// each key, because a later one could succeed while it fails.
+    pub(super) fn next_call(&self, order: KeyOrder, records_max: usize) -> Vec<usize> {
+        let mut keys = HashSet::new();
+        (0..self.records.len())
+            .filter(|at| order == KeyOrder::Kept || keys.insert(self.records[*at].key()))
+            .take(records_max)
+            .collect()
+    }
+
+    /// Notes that the outcome of a call is unknown.
+    pub(super) fn doubt(&mut self, call: &[usize]) {
+        for at in call {
+            self.records[*at].may_be_written = true;
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+    /// Removes the records that a call has written.
+    pub(super) fn settle(&mut self, call: &[usize], results: &[PutRecordsResultEntry]) -> Settled {
+        let mut settled = Settled::default();
+        let mut is_written = vec![false; self.records.len()];
+        let mut failed_keys = HashSet::new();
+        for (at, result) in call.iter().zip(results) {
+            let record = &mut self.records[*at];
+            if result.error_code.is_none() && result.sequence_number.is_some() {
+                is_written[*at] = true;
+                self.bytes -= record.bytes();
+                settled.written += 1;
+                settled.bytes += record.entry.data.len() as u64;
+                settled.maybe_twice += u64::from(record.may_be_written);
+                if failed_keys.contains(record.key()) {
+                    settled.overtaking_line.get_or_insert(record.line);
+                }
+            } else {
+                let code = result.error_code.as_deref().unwrap_or("no sequence number");
+                let message = result.error_message.as_deref().unwrap_or_default();
+                record.may_be_written |= code != "ProvisionedThroughputExceededException";
+                failed_keys.insert(record.key().to_owned());
+                settled.failed += 1;
+                settled
+                    .reason
+                    .get_or_insert_with(|| format!("{code}: {message}"));
+            }
+        }
+        let mut is_written = is_written.into_iter();
+        self.records.retain(|_| is_written.next() == Some(false));
+        settled
     }
-}
-
-/// The records of one call that the service refused.
-#[derive(Debug, PartialEq)]
-pub(super) struct Refused {
-    /// In the order of the request.
-    pub(super) entries: Vec<PutRecordsRequestEntry>,
-    /// Error type and message of the last refused record.
-    pub(super) reason: Option<String>,
-}
-
-/// Finds the refused records of a call.
-pub(super) fn refused_entries(
-    entries: Vec<PutRecordsRequestEntry>,
-    output: &PutRecordsOutput,
-) -> Refused {
-    let mut reason = None;
-    let mut results = output.records.iter();
-    let entries = entries
-        .into_iter()
-        .filter(|_| {
-            let Some(code) = results
-                .next()
-                .and_then(|result| result.error_code.as_deref().map(|code| (code, result)))
-            else {
-                return false;
-            };
-            reason = Some(format!(
-                "{}: {}",
-                code.0,
-                code.1.error_message.as_deref().unwrap_or_default()
-            ));
-            true
-        })
-        .collect();
-    Refused { entries, reason }
 }
 
 #[cfg(test)]
 mod tests {
     use anabranch_wire::Blob;
-    use anabranch_wire::shapes::PutRecordsResultEntry;
 
     use super::*;
 
-    fn entry(key: &str, bytes: usize) -> PutRecordsRequestEntry {
-        let data = Blob::from(vec![b'x'; bytes]);
-        PutRecordsRequestEntry {
-            partition_key: Some(key.into()),
-            explicit_hash_key: None,
-            data,
+    fn record(line: u64, key: &str, bytes: usize) -> Pending {
+        Pending {
+            line,
+            entry: PutRecordsRequestEntry {
+                partition_key: Some(key.into()),
+                explicit_hash_key: None,
+                data: Blob::from(vec![b'x'; bytes]),
+            },
+            may_be_written: false,
+        }
+    }
+
+    fn batch(keys: &[&str], bytes: usize) -> Batch {
+        let mut batch = Batch::default();
+        for (line, key) in (1..).zip(keys) {
+            let record = record(line, key, bytes);
+            assert!(batch.has_room_for(&record));
+            batch.push(record);
+        }
+        batch
+    }
+
+    fn result(error: Option<&str>) -> PutRecordsResultEntry {
+        PutRecordsResultEntry {
+            sequence_number: error.is_none().then(|| "1".into()),
+            error_code: error.map(Into::into),
+            error_message: error.map(|_| "Text".into()),
+            ..PutRecordsResultEntry::default()
         }
     }
 
     #[test]
-    fn a_batch_has_at_most_five_hundred_records() {
-        let mut batch = Batch::default();
-        for _ in 0..500 {
-            assert_eq!(batch.push(entry("k", 1)), None);
-        }
-        assert_eq!(batch.push(entry("k", 1)).map(|full| full.len()), Some(500));
-        assert_eq!(batch.take().map(|rest| rest.len()), Some(1));
-        assert!(batch.is_empty());
-    }
-
-    #[test]
-    fn a_batch_has_at_most_five_mebibytes() {
-        let mut batch = Batch::default();
-        for _ in 0..5 {
-            assert_eq!(batch.push(entry("", 1 << 20)), None);
-        }
-        assert_eq!(batch.push(entry("k", 0)).map(|full| full.len()), Some(5));
+    fn a_batch_has_at_most_five_hundred_records_and_five_mebibytes() {
+        let next = record(0, "k", 0);
+        assert!(!batch(&["k"; 500], 1).has_room_for(&next));
+        assert!(!batch(&[""; 5], 1 << 20).has_room_for(&next));
     }
 
     #[test]
     fn a_record_larger_than_a_batch_is_sent_alone() {
-        let mut batch = Batch::default();
-        assert_eq!(batch.push(entry("k", 8 << 20)), None);
-        assert_eq!(batch.push(entry("k", 1)).map(|full| full.len()), Some(1));
+        assert!(!batch(&["k"], 8 << 20).has_room_for(&record(2, "k", 1)));
     }
 
     #[test]
-    fn refused_records_keep_their_order_and_the_reason() {
-        let refused = PutRecordsResultEntry {
-            error_code: Some("ProvisionedThroughputExceededException".into()),
-            error_message: Some("Rate exceeded".into()),
-            ..PutRecordsResultEntry::default()
+    fn a_call_repeats_a_key_only_if_the_server_keeps_the_order() {
+        let batch = batch(&["a", "b", "a", "c", "b"], 1);
+        assert_eq!(batch.next_call(KeyOrder::Unknown, 500), [0, 1, 3]);
+        assert_eq!(batch.next_call(KeyOrder::Kept, 500), [0, 1, 2, 3, 4]);
+        assert_eq!(batch.next_call(KeyOrder::Kept, 2), [0, 1]);
+    }
+
+    #[test]
+    fn failed_records_stay_in_their_order() {
+        let mut batch = batch(&["a", "b", "a", "c"], 1);
+        let throttled = result(Some("ProvisionedThroughputExceededException"));
+        let results = [throttled, result(None), result(Some("InternalFailure"))];
+        let expected = Settled {
+            written: 1,
+            bytes: 1,
+            failed: 2,
+            reason: Some("ProvisionedThroughputExceededException: Text".to_owned()),
+            ..Settled::default()
         };
-        let taken = PutRecordsResultEntry {
-            sequence_number: Some("1".into()),
-            ..PutRecordsResultEntry::default()
-        };
-        let output = PutRecordsOutput {
-            records: vec![refused.clone(), taken, refused],
-            ..PutRecordsOutput::default()
-        };
-        let found = refused_entries(vec![entry("a", 1), entry("b", 1), entry("c", 1)], &output);
-        assert_eq!(found.entries, [entry("a", 1), entry("c", 1)]);
+        assert_eq!(batch.settle(&[0, 1, 3], &results), expected);
+        let left = batch
+            .records()
+            .iter()
+            .map(|it| (it.line, it.may_be_written));
         assert_eq!(
-            found.reason.as_deref(),
-            Some("ProvisionedThroughputExceededException: Rate exceeded")
+            left.collect::<Vec<_>>(),
+            [(1, false), (3, false), (4, true)]
         );
+        assert_eq!(batch.settle(&[2], &[result(None)]).maybe_twice, 1);
+    }
+
+    #[test]
+    fn a_record_that_overtakes_one_of_its_key_is_noticed() {
+        let results = [result(Some("InternalFailure")), result(None), result(None)];
+        let settled = batch(&["a", "b", "a"], 1).settle(&[0, 1, 2], &results);
+        assert_eq!(settled.overtaking_line, Some(3));
     }
 }

@@ -1,28 +1,35 @@
 //! `anabranch put`: writes one record, or one record per line of input.
 
-use std::io::{IsTerminal as _, Read as _};
+mod entries;
+mod lines;
+mod summary;
+mod writer;
+
+use std::fmt::Display;
+use std::io::{self, IsTerminal as _, Read as _};
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anabranch_client::command::{
-    ClientArgs, Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_line,
+    ClientArgs, Failure, Outcome, Output, OutputArgs, print_json, print_line, print_message,
 };
 use anabranch_client::{CallError, Kinesis};
-use anabranch_wire::shapes::{
-    PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsOutput, PutRecordsRequestEntry,
-};
-use anabranch_wire::{Action, Blob};
+use anabranch_wire::Action;
+use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput};
 use clap::Args;
 use indicatif::ProgressBar;
 use serde_json::json;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncRead, BufReader};
+use tokio::io::{AsyncBufRead, BufReader};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
-use crate::cli::batch::{Batch, refused_entries};
-
-/// The pause before refused records are sent again. It doubles with each retry, up to `RETRY_BACKOFF_MAX`.
-const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(100);
-const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(2);
+use self::entries::{Entries, INPUT_BYTES_MAX};
+use self::lines::Lines;
+use self::summary::Summary;
+use self::writer::Writer;
+use crate::cli::batch::Pending;
 
 /// How long the first record of a batch waits for more records from a slow input.
 const LINGER: Duration = Duration::from_millis(50);
@@ -32,6 +39,9 @@ const LINGER: Duration = Duration::from_millis(50);
 /// With DATA, writes one record and prints its shard and sequence number. Otherwise reads standard input, or a file
 /// with --file, and writes each line as one record in batches with PutRecords. Throttled records and failed calls are
 /// retried. Delivery is at least once, as with every AWS SDK: if a response is lost, the retry may write a record twice.
+///
+/// The records of a partition key keep their order. At a record that cannot be written, the command stops and names the
+/// lines that are not written.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(super) struct PutArgs {
@@ -50,7 +60,7 @@ pub(super) struct PutArgs {
     #[arg(long, short)]
     key: Option<String>,
 
-    /// Read the partition key from each line: the part before the first TEXT
+    /// Read the partition key from each line: the part before the first TEXT; \t stands for a tab
     #[arg(long, value_name = "TEXT", conflicts_with = "key")]
     key_separator: Option<String>,
 
@@ -62,7 +72,16 @@ pub(super) struct PutArgs {
     #[arg(long)]
     whole: bool,
 
-    /// Maximum retries for throttled or failed records
+    /// Leave out lines that are empty or have only white space
+    #[arg(long, conflicts_with = "whole")]
+    skip_blank: bool,
+
+    /// Let a retry change the order within a partition key; faster with few keys at AWS, where the order allows only one
+    /// record of a key in each call
+    #[arg(long)]
+    unordered: bool,
+
+    /// Maximum retries in a row that write no record
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     retries: u32,
 
@@ -76,81 +95,78 @@ const EXAMPLES: &str = "\
 Examples:
   anabranch put orders 'a record'                     write one record
   anabranch put orders --key customer-7 < orders.txt  one record per line, all to one shard
-  anabranch put orders --file keyed.tsv --key-separator $'\\t'
+  anabranch put orders --file keyed.tsv --key-separator '\\t'
   tail -f access.log | anabranch put logs
   anabranch put images --file photo.jpg --whole
 
-Exit codes: 0 all records were written, 1 no record was written, 3 some records were written.";
+Exit codes: 0 all records were written, 1 no record was written, 3 some records were or may have been written.";
 
-/// Results so far, in records unless the name says otherwise.
-#[derive(Debug, Default)]
-struct Tally {
-    written: u64,
-    bytes: u64,
-    retried: u64,
-    lost: u64,
-    reason: Option<String>,
+/// Why the command ends before all lines are written.
+#[derive(Debug)]
+enum Stop {
+    Interrupted,
+    Failed {
+        reason: String,
+        hint: Option<String>,
+    },
+}
+
+impl Stop {
+    fn at_line(line: u64, reason: impl Display) -> Self {
+        let reason = format!("line {line}: {reason}");
+        Self::Failed { reason, hint: None }
+    }
+
+    fn out_of_order(line: u64) -> Self {
+        Self::at_line(
+            line,
+            "the server wrote this record although an earlier one of its key failed",
+        )
+    }
+
+    /// `line` is the record at fault, if there is one.
+    fn of_call(error: &CallError, line: Option<u64>) -> Self {
+        let place = line
+            .map(|line| format!("line {line}: "))
+            .unwrap_or_default();
+        Self::Failed {
+            reason: format!("{place}{error}"),
+            hint: error.hint(),
+        }
+    }
 }
 
 pub(super) async fn run(args: PutArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
-    if let Some(data) = one_record(&args)? {
-        return put_one(&kinesis, &args, data).await;
-    }
-    let length = args
-        .file
-        .as_deref()
-        .and_then(|path| Some(std::fs::metadata(path).ok()?.len()));
-    let input: Box<dyn AsyncRead + Unpin> = if let Some(path) = &args.file {
-        Box::new(
-            tokio::fs::File::open(path)
-                .await
-                .map_err(|error| cannot_read(path, &error))?,
-        )
-    } else {
-        if std::io::stdin().is_terminal() {
-            args.output
-                .print_status("enter one record per line; ^D ends the input");
-        }
-        Box::new(standard_input()?)
-    };
-    put_lines(
-        &kinesis,
-        &args,
-        BufReader::with_capacity(1 << 20, input),
-        length,
-    )
-    .await
-}
-
-/// The data of a single record, or `None` if each line is a record.
-fn one_record(args: &PutArgs) -> Result<Option<Vec<u8>>, Failure> {
-    match (&args.data, &args.file, args.whole) {
-        (Some(data), _, _) if data != "-" => Ok(Some(data.clone().into_bytes())),
-        (_, Some(path), true) => Ok(Some(
-            std::fs::read(path).map_err(|error| cannot_read(path, &error))?,
-        )),
-        (_, None, true) => {
+    match &args.data {
+        Some(data) if data != "-" => put_one(&kinesis, &args, data.clone().into_bytes()).await,
+        _ if args.whole => {
             let mut data = Vec::new();
-            std::io::stdin().lock().read_to_end(&mut data)?;
-            Ok(Some(data))
+            open(&args)?
+                .take(INPUT_BYTES_MAX as u64 + 1)
+                .read_to_end(&mut data)?;
+            put_one(&kinesis, &args, data).await
         }
-        _ => Ok(None),
+        _ => put_lines(&kinesis, &args).await,
     }
 }
 
-/// Opens standard input as a file, so that Tokio reads it on a blocking thread.
-fn standard_input() -> std::io::Result<tokio::fs::File> {
-    let descriptor = std::io::stdin().as_fd().try_clone_to_owned()?;
-    Ok(tokio::fs::File::from_std(std::fs::File::from(descriptor)))
-}
-
-fn cannot_read(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::usage(format!("cannot read {}: {error}", path.display()))
+/// Opens standard input as a file too, so that Tokio reads it on a blocking thread.
+fn open(args: &PutArgs) -> Result<std::fs::File, Failure> {
+    let cannot_read =
+        |path: &Path, error| Failure::usage(format!("cannot read {}: {error}", path.display()));
+    match &args.file {
+        Some(path) => std::fs::File::open(path).map_err(|error| cannot_read(path, error)),
+        None => Ok(io::stdin().as_fd().try_clone_to_owned()?.into()),
+    }
 }
 
 async fn put_one(kinesis: &Kinesis, args: &PutArgs, data: Vec<u8>) -> Result<Outcome, Failure> {
-    let entry = Keys::new(args).entry(data);
+    let mut entries = Entries::new(args);
+    let entry = entries.of_data(data).map_err(anyhow::Error::new)?;
+    for warning in entries.new_warnings {
+        print_message(&format!("warning: {}", warning.text()));
+    }
     let input = PutRecordInput {
         stream_name: Some(args.stream.clone()),
         partition_key: entry.partition_key,
@@ -158,7 +174,14 @@ async fn put_one(kinesis: &Kinesis, args: &PutArgs, data: Vec<u8>) -> Result<Out
         data: entry.data,
         ..PutRecordInput::default()
     };
-    let output: PutRecordOutput = kinesis.call(Action::PutRecord, &input).await?;
+    let output: PutRecordOutput = match kinesis.call(Action::PutRecord, &input).await {
+        Err(error) if error.is_outcome_unknown() => {
+            Failure::Call(error).report();
+            print_message("the record may or may not be written");
+            return Ok(Outcome::Partly);
+        }
+        result => result?,
+    };
     match args.output.output {
         Output::Text => print_line(&format!("{}  {}", output.shard_id, output.sequence_number))?,
         Output::Json => print_json(&json!({
@@ -169,248 +192,121 @@ async fn put_one(kinesis: &Kinesis, args: &PutArgs, data: Vec<u8>) -> Result<Out
     Ok(Outcome::Done)
 }
 
-async fn put_lines(
-    kinesis: &Kinesis,
-    args: &PutArgs,
-    mut input: impl AsyncBufRead + Unpin,
-    length: Option<u64>,
-) -> Result<Outcome, Failure> {
-    let mut keys = Keys::new(args);
-    let mut batch = Batch::default();
-    let mut tally = Tally::default();
-    let progress = match length {
-        Some(length) => args.output.progress(Some(length), "bytes"),
+async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure> {
+    let file = open(args)?;
+    if file.is_terminal() {
+        args.output
+            .print_status("enter one record per line; ^D ends the input");
+    }
+    let metadata = file.metadata().ok().filter(std::fs::Metadata::is_file);
+    let progress = match metadata {
+        Some(metadata) => args.output.progress(Some(metadata.len()), "bytes"),
         None => args.output.progress(None, "records"),
     };
-    let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-    let mut line = Vec::new();
-    // When to send an incomplete batch.
-    let mut send_at = tokio::time::Instant::now();
-    let ended = loop {
-        tokio::select! {
-            // Cancellation-safe: an interrupted read leaves its bytes in `line`, and the next read continues there.
-            read = input.read_until(b'\n', &mut line) => {
-                if read? == 0 {
-                    break Outcome::Done;
-                }
-                let length = line.len() as u64;
-                if batch.is_empty() {
-                    send_at = tokio::time::Instant::now() + LINGER;
-                }
-                let entry = keys.entry(without_line_feed(std::mem::take(&mut line)));
-                let full = batch.push(entry);
-                send(kinesis, args, full, &mut tally, &progress).await?;
-                progress.inc(if progress.length().is_some() { length } else { 1 });
-            }
-            () = tokio::time::sleep_until(send_at), if !batch.is_empty() => {
-                send(kinesis, args, batch.take(), &mut tally, &progress).await?;
-            }
-            _ = &mut interrupted => break Outcome::Interrupted,
-        }
+    let input = BufReader::with_capacity(1 << 20, tokio::fs::File::from_std(file));
+    let mut transfer = Transfer {
+        lines: Lines::new(input),
+        entries: Entries::new(args),
+        writer: Writer::new(kinesis, args, &progress),
+        progress: &progress,
+        next_line: Some(1),
     };
-    // Records that were read are written, even after ^C.
-    send(kinesis, args, batch.take(), &mut tally, &progress).await?;
+    // The first ^C ends the reading, and the batch is still written. The second one ends that too.
+    let stop_reading = CancellationToken::new();
+    let mut interrupts = signal(SignalKind::interrupt())?;
+    let interrupted_twice = async {
+        interrupts.recv().await;
+        stop_reading.cancel();
+        interrupts.recv().await;
+    };
+    let result = tokio::select! {
+        biased;
+        () = interrupted_twice => Err(Stop::Interrupted),
+        result = transfer.run(&stop_reading) => result,
+    };
+    transfer.writer.abandon_call();
     progress.finish_and_clear();
-    print_summary(args, &tally)?;
-    Ok(match (tally.lost, ended) {
-        (0, ended) => ended,
-        (_, _) if tally.written == 0 => {
-            return Err(Failure::Other(anyhow::anyhow!("no record was written")));
-        }
-        _ => Outcome::Partly,
-    })
-}
-
-/// Sends a batch and retries its refused records.
-async fn send(
-    kinesis: &Kinesis,
-    args: &PutArgs,
-    batch: Option<Vec<PutRecordsRequestEntry>>,
-    tally: &mut Tally,
-    progress: &ProgressBar,
-) -> Result<(), Failure> {
-    let Some(mut entries) = batch else {
-        return Ok(());
+    let summary = Summary {
+        tally: &transfer.writer.tally,
+        warnings: &transfer.entries.warnings,
+        pending: transfer.writer.batch.records(),
+        next_line: transfer.next_line,
+        stop: result.err(),
     };
-    let mut attempt = 0;
-    loop {
-        let count = entries.len() as u64;
-        let bytes: u64 = entries.iter().map(|entry| entry.data.len() as u64).sum();
-        let refused = match put_once(kinesis, args, &mut entries).await {
-            Ok(reason) => reason,
-            Err(error) if error.is_transient() && attempt < args.retries => Some(error.to_string()),
-            Err(error) => return Err(error.into()),
-        };
-        let left: u64 = entries.len() as u64;
-        tally.written += count - left;
-        tally.bytes += bytes
-            - entries
-                .iter()
-                .map(|entry| entry.data.len() as u64)
-                .sum::<u64>();
-        if entries.is_empty() {
-            progress.set_message("");
-            return Ok(());
-        }
-        tally.reason = refused;
-        if attempt == args.retries {
-            tally.lost += left;
-            return Ok(());
-        }
-        tally.retried += left;
-        progress.set_message(format!("({left} failed, retrying)"));
-        tokio::time::sleep(
-            RETRY_BACKOFF_MIN
-                .saturating_mul(1 << attempt.min(10))
-                .min(RETRY_BACKOFF_MAX),
-        )
-        .await;
-        attempt += 1;
-    }
+    summary.print(&args.output);
+    Ok(summary.outcome())
 }
 
-/// Sends `entries` once. Keeps only the refused ones in it, and returns the reason.
-async fn put_once(
-    kinesis: &Kinesis,
-    args: &PutArgs,
-    entries: &mut Vec<PutRecordsRequestEntry>,
-) -> Result<Option<String>, CallError> {
-    let input = PutRecordsInput {
-        stream_name: Some(args.stream.clone()),
-        records: entries.clone(),
-        ..PutRecordsInput::default()
-    };
-    let output: PutRecordsOutput = kinesis.call_once(Action::PutRecords, &input).await?;
-    let refused = refused_entries(std::mem::take(entries), &output);
-    *entries = refused.entries;
-    Ok(refused.reason)
+/// Moves lines from the input to the stream.
+struct Transfer<'a, R> {
+    lines: Lines<R>,
+    entries: Entries<'a>,
+    writer: Writer<'a>,
+    progress: &'a ProgressBar,
+    /// The first line that did not get into a batch. `None` if the input has ended.
+    next_line: Option<u64>,
 }
 
-fn print_summary(args: &PutArgs, tally: &Tally) -> Result<(), Failure> {
-    match args.output.output {
-        Output::Json => print_json(&json!({
-            "written": tally.written, "bytes": tally.bytes, "retried": tally.retried, "lost": tally.lost,
-            "reason": tally.reason,
-        }))?,
-        Output::Text => {
-            args.output.print_status(&format!(
-                "{} records written ({} bytes)",
-                group_digits(tally.written),
-                group_digits(tally.bytes)
-            ));
-            if tally.lost > 0 {
-                let reason = tally.reason.as_deref().unwrap_or("no reason given");
-                eprintln!(
-                    "error: {} records failed in {} attempts: {reason}",
-                    group_digits(tally.lost),
-                    args.retries + 1
-                );
+impl<R: AsyncBufRead + Unpin> Transfer<'_, R> {
+    async fn run(&mut self, stop_reading: &CancellationToken) -> Result<(), Stop> {
+        // When to send an incomplete batch.
+        let mut send_at = Instant::now();
+        let mut stopped = std::pin::pin!(stop_reading.cancelled());
+        let mut line = 1;
+        let result = loop {
+            let is_waiting = !self.writer.batch.records().is_empty();
+            let read = tokio::select! {
+                biased;
+                () = &mut stopped => break Err(Stop::Interrupted),
+                () = tokio::time::sleep_until(send_at), if is_waiting => {
+                    self.writer.flush().await?;
+                    continue;
+                }
+                read = self.lines.next() => read,
+            };
+            let record = match read {
+                Ok(Some((text, length))) => self.record(line, text, length),
+                Ok(None) => {
+                    self.next_line = None;
+                    break Ok(());
+                }
+                Err(error) => Err(Stop::at_line(line, error)),
+            };
+            match record {
+                Ok(Some(record)) => {
+                    if !self.writer.batch.has_room_for(&record) {
+                        self.writer.flush().await?;
+                    }
+                    if self.writer.batch.records().is_empty() {
+                        send_at = Instant::now() + LINGER;
+                    }
+                    self.writer.batch.push(record);
+                }
+                Ok(None) => {}
+                Err(stop) => break Err(stop),
             }
+            line += 1;
+            self.next_line = Some(line);
+        };
+        // The lines before an invalid one, or before ^C, are written.
+        self.writer.flush().await?;
+        result
+    }
+
+    /// `length` is that of the line in the input.
+    fn record(&mut self, line: u64, text: Vec<u8>, length: usize) -> Result<Option<Pending>, Stop> {
+        let entry = self.entries.of_line(line, text);
+        let entry = entry.map_err(|error| Stop::at_line(line, error))?;
+        for warning in self.entries.new_warnings.drain(..) {
+            let message = format!("warning: line {line}: {}", warning.text());
+            self.progress.suspend(|| print_message(&message));
         }
-    }
-    Ok(())
-}
-
-/// Assigns partition keys to records.
-#[derive(Debug)]
-struct Keys<'a> {
-    args: &'a PutArgs,
-    /// Makes the keys of this process unique, so that records spread over all shards.
-    salt: u128,
-    count: u64,
-}
-
-impl<'a> Keys<'a> {
-    fn new(args: &'a PutArgs) -> Self {
-        let since = std::time::SystemTime::now()
-            .duration_since(std::time::SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        Self {
-            args,
-            salt: since.as_nanos(),
-            count: 0,
-        }
-    }
-
-    fn entry(&mut self, line: Vec<u8>) -> PutRecordsRequestEntry {
-        let (key, data) = self.split(line);
-        PutRecordsRequestEntry {
-            partition_key: Some(key.into()),
-            explicit_hash_key: self.args.explicit_hash_key.as_deref().map(Into::into),
-            data: Blob::from(data),
-        }
-    }
-
-    fn split(&mut self, line: Vec<u8>) -> (String, Vec<u8>) {
-        if let Some(key) = &self.args.key {
-            return (key.clone(), line);
-        }
-        if let Some(separator) = self
-            .args
-            .key_separator
-            .as_deref()
-            .filter(|separator| !separator.is_empty())
-            && let Some(at) = line
-                .windows(separator.len())
-                .position(|window| window == separator.as_bytes())
-            && at > 0
-        {
-            let key = String::from_utf8_lossy(&line[..at]).into_owned();
-            return (key, line[at + separator.len()..].to_vec());
-        }
-        self.count += 1;
-        (format!("{:x}-{}", self.salt, self.count), line)
-    }
-}
-
-fn without_line_feed(mut line: Vec<u8>) -> Vec<u8> {
-    if line.last() == Some(&b'\n') {
-        line.pop();
-        if line.last() == Some(&b'\r') {
-            line.pop();
-        }
-    }
-    line
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct TestCommand {
-        #[command(flatten)]
-        args: PutArgs,
-    }
-
-    fn args(flags: &[&str]) -> PutArgs {
-        TestCommand::parse_from(["put", "stream"].iter().chain(flags)).args
-    }
-
-    #[test]
-    fn a_key_separator_splits_the_key_from_the_data() {
-        let args = args(&["--key-separator", ": "]);
-        let entry = Keys::new(&args).entry(b"river: deep: and wide".to_vec());
-        assert_eq!(entry.partition_key.as_deref(), Some("river"));
-        assert_eq!(entry.data.as_ref(), b"deep: and wide");
-    }
-
-    #[test]
-    fn records_without_a_key_get_different_keys() {
-        let args = args(&[]);
-        let mut keys = Keys::new(&args);
-        assert_ne!(
-            keys.entry(b"a".to_vec()).partition_key,
-            keys.entry(b"a".to_vec()).partition_key
-        );
-    }
-
-    #[test]
-    fn line_endings_are_not_part_of_the_data() {
-        assert_eq!(without_line_feed(b"a\r\n".to_vec()), b"a");
-        assert_eq!(without_line_feed(b"a\n".to_vec()), b"a");
-        assert_eq!(without_line_feed(b"a\r".to_vec()), b"a\r");
+        self.progress
+            .inc(self.progress.length().map_or(1, |_| length as u64));
+        Ok(entry.map(|entry| Pending {
+            line,
+            entry,
+            may_be_written: false,
+        }))
     }
 }

@@ -45,3 +45,9 @@ structure! {
         error_message: Option<Text> = "ErrorMessage": ERROR_MESSAGE,
     }
 }
+
+impl PutRecordsOutput {
+    /// A response header that AWS does not send. With it, the server promises that a record fails if an earlier record of its
+    /// partition key has failed in the same call.
+    pub const KEY_ORDER_HEADER: &'static str = "x-anabranch-key-order";
+}

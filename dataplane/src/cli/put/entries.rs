@@ -1,0 +1,227 @@
+//! Turns the lines of `put` into records with partition keys, and finds lines that are probably not what the user meant.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use anabranch_domain::quota::RECORD_SIZE_KIB_MAX;
+use anabranch_wire::Blob;
+use anabranch_wire::shapes::PutRecordsRequestEntry;
+
+use super::PutArgs;
+use super::lines::BYTE_ORDER_MARK;
+
+/// The largest record that any stream accepts.
+const DATA_BYTES_MAX: usize = RECORD_SIZE_KIB_MAX as usize * 1024;
+/// The largest record, with room for its key and the separator.
+pub(super) const INPUT_BYTES_MAX: usize = DATA_BYTES_MAX + 4096;
+
+/// Why a line cannot be a record.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum InvalidLine {
+    #[error("the record is larger than {} MiB, the limit of every stream", DATA_BYTES_MAX >> 20)]
+    TooLarge,
+    #[error(
+        "the partition key is not UTF-8: convert the input, for example with `iconv -f WINDOWS-1252 -t UTF-8`"
+    )]
+    KeyEncoding,
+}
+
+/// Why a line that is written may be a mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Warning {
+    Blank,
+    NoKey,
+    ByteOrderMark,
+    ZeroByte,
+    CarriageReturn,
+}
+
+impl Warning {
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Self::Blank => "a blank line is written as a record; --skip-blank leaves it out",
+            Self::NoKey => "no key before a --key-separator, so the record gets a generated key",
+            Self::ByteOrderMark => "a byte order mark within the input is written as it is",
+            Self::ZeroByte => {
+                "a zero byte is written as it is; if the input is UTF-16, convert it with iconv"
+            }
+            Self::CarriageReturn => {
+                "a carriage return alone does not end a line, and is written as it is"
+            }
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Entries<'a> {
+    args: &'a PutArgs,
+    /// Makes the keys of this process unique, so that records spread over all shards.
+    salt: u128,
+    count: u64,
+    /// The number of lines with each warning.
+    pub(super) warnings: BTreeMap<Warning, u64>,
+    /// Warnings that have occurred for the first time, for the caller to take.
+    pub(super) new_warnings: Vec<Warning>,
+}
+
+impl<'a> Entries<'a> {
+    pub(super) fn new(args: &'a PutArgs) -> Self {
+        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        Self {
+            args,
+            salt: since.unwrap_or_default().as_nanos(),
+            count: 0,
+            warnings: BTreeMap::new(),
+            new_warnings: Vec::new(),
+        }
+    }
+
+    /// The record of a line. `None` if the line is left out.
+    pub(super) fn of_line(
+        &mut self,
+        number: u64,
+        line: Vec<u8>,
+    ) -> Result<Option<PutRecordsRequestEntry>, InvalidLine> {
+        if line.len() > INPUT_BYTES_MAX - BYTE_ORDER_MARK.len() {
+            return Err(InvalidLine::TooLarge);
+        }
+        if line.trim_ascii().is_empty() {
+            if self.args.skip_blank {
+                return Ok(None);
+            }
+            self.warn(Warning::Blank);
+        }
+        if line.starts_with(BYTE_ORDER_MARK) {
+            self.warn(Warning::ByteOrderMark);
+        }
+        // The first line shows how a file was saved. In later ones, these bytes are data.
+        if number == 1 && line.contains(&0) {
+            self.warn(Warning::ZeroByte);
+        } else if number == 1 && line.contains(&b'\r') {
+            self.warn(Warning::CarriageReturn);
+        }
+        self.of_data(line).map(Some)
+    }
+
+    pub(super) fn of_data(
+        &mut self,
+        mut data: Vec<u8>,
+    ) -> Result<PutRecordsRequestEntry, InvalidLine> {
+        let key = match (&self.args.key, &self.args.key_separator) {
+            (Some(key), _) => Some(key.clone()),
+            (None, Some(separator)) => take_key(&mut data, separator)?,
+            (None, None) => None,
+        };
+        if data.len() > DATA_BYTES_MAX {
+            return Err(InvalidLine::TooLarge);
+        }
+        if key.is_none() && self.args.key_separator.is_some() {
+            self.warn(Warning::NoKey);
+        }
+        self.count += 1;
+        let key = key.unwrap_or_else(|| format!("{:x}-{}", self.salt, self.count));
+        Ok(PutRecordsRequestEntry {
+            partition_key: Some(key.into()),
+            explicit_hash_key: self.args.explicit_hash_key.as_deref().map(Into::into),
+            data: Blob::from(data),
+        })
+    }
+
+    fn warn(&mut self, warning: Warning) {
+        let lines = self.warnings.entry(warning).or_default();
+        *lines += 1;
+        if *lines == 1 {
+            self.new_warnings.push(warning);
+        }
+    }
+}
+
+/// Removes the key and the separator from the start of `line`. `None` if there is no separator, or nothing before it.
+fn take_key(line: &mut Vec<u8>, separator: &str) -> Result<Option<String>, InvalidLine> {
+    let find = |text: &str| {
+        let mut windows = line.windows(text.len().max(1));
+        let at = windows.position(|window| window == text.as_bytes())?;
+        Some((at, at + text.len()))
+    };
+    // Shells pass '\t' on as two characters, and kcat reads them as a tab.
+    let tab = (separator == r"\t").then(|| find("\t")).flatten();
+    let Some((start, end)) = find(separator).into_iter().chain(tab).min() else {
+        return Ok(None);
+    };
+    let key = String::from_utf8(line[..start].to_vec()).map_err(|_| InvalidLine::KeyEncoding)?;
+    line.drain(..end);
+    Ok(Some(key).filter(|key| !key.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct TestCommand {
+        #[command(flatten)]
+        args: PutArgs,
+    }
+
+    fn args(flags: &[&str]) -> PutArgs {
+        TestCommand::parse_from(["put", "stream"].iter().chain(flags)).args
+    }
+
+    #[test]
+    fn a_key_separator_splits_the_key_from_the_data() {
+        for (separator, line, data) in [
+            (": ", "river: deep: and wide", "deep: and wide"),
+            (r"\t", "river\tdeep\\tand wide", r"deep\tand wide"),
+            (r"\t", "river\\tdeep\tand wide", "deep\tand wide"),
+        ] {
+            let args = args(&["--key-separator", separator]);
+            let entry = Entries::new(&args).of_data(line.into()).expect("valid");
+            assert_eq!(entry.partition_key.as_deref(), Some("river"));
+            assert_eq!(entry.data.as_ref(), data.as_bytes());
+        }
+    }
+
+    #[test]
+    fn records_without_a_key_get_different_keys() {
+        let args = args(&[]);
+        let mut entries = Entries::new(&args);
+        let mut key = || entries.of_data(b"a".to_vec()).expect("valid").partition_key;
+        assert_ne!(key(), key());
+    }
+
+    #[test]
+    fn a_doubtful_line_is_written_with_a_warning() {
+        let args = args(&["--key-separator", ","]);
+        for (line, data, warning) in [
+            ("a;1", "a;1", Warning::NoKey),
+            (",1", "1", Warning::NoKey),
+            ("", "", Warning::Blank),
+            ("\u{feff}a,1", "1", Warning::ByteOrderMark),
+            ("a\0,\0", "\0", Warning::ZeroByte),
+            ("a,1\rb,2", "1\rb,2", Warning::CarriageReturn),
+        ] {
+            let mut entries = Entries::new(&args);
+            let entry = entries.of_line(1, line.into()).expect("valid");
+            assert_eq!(entry.expect("a record").data.as_ref(), data.as_bytes());
+            assert_eq!(entries.new_warnings[0], warning);
+        }
+    }
+
+    #[test]
+    fn a_line_that_cannot_be_written_unchanged_is_rejected() {
+        let args = args(&["--key-separator", ","]);
+        let error = |line: Vec<u8>| Entries::new(&args).of_line(2, line).err();
+        assert_eq!(
+            error(b"M\xfcller,1".to_vec()),
+            Some(InvalidLine::KeyEncoding)
+        );
+        let keyed = |bytes| [b"a,".to_vec(), vec![b'x'; bytes]].concat();
+        assert_eq!(error(keyed(DATA_BYTES_MAX)), None);
+        assert_eq!(
+            error(keyed(DATA_BYTES_MAX + 1)),
+            Some(InvalidLine::TooLarge)
+        );
+    }
+}

@@ -1,0 +1,108 @@
+//! Splits the input of `put` into lines of limited length.
+
+use std::io;
+
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _};
+
+use super::entries::INPUT_BYTES_MAX;
+
+pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+pub(super) struct Lines<R> {
+    input: R,
+    /// The part of the next line that has been read.
+    partial: Vec<u8>,
+    is_at_start: bool,
+}
+
+impl<R: AsyncBufRead + Unpin> Lines<R> {
+    pub(super) fn new(input: R) -> Self {
+        Self {
+            input,
+            partial: Vec::new(),
+            is_at_start: true,
+        }
+    }
+
+    /// The next line without its ending, and its length in the input. A line longer than [`INPUT_BYTES_MAX`] is cut off above that
+    /// length, so the caller must reject it and stop.
+    ///
+    /// Cancellation-safe: the next call continues the line.
+    pub(super) async fn next(&mut self) -> io::Result<Option<(Vec<u8>, usize)>> {
+        let room = (INPUT_BYTES_MAX + 1).saturating_sub(self.partial.len());
+        let mut limited = (&mut self.input).take(room as u64);
+        limited.read_until(b'\n', &mut self.partial).await?;
+        let mut line = std::mem::take(&mut self.partial);
+        let length = line.len();
+        if std::mem::take(&mut self.is_at_start) {
+            if matches!(line[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "the input is UTF-16: convert it with `iconv -f UTF-16 -t UTF-8`, or write it as one record with --whole",
+                ));
+            }
+            if line.starts_with(BYTE_ORDER_MARK) {
+                line.drain(..BYTE_ORDER_MARK.len());
+            }
+        }
+        if line.is_empty() {
+            return Ok(None);
+        }
+        if line.pop_if(|last| *last == b'\n').is_some() {
+            line.pop_if(|last| *last == b'\r');
+        }
+        Ok(Some((line, length)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use tokio::io::{AsyncWriteExt as _, BufReader};
+
+    use super::*;
+
+    async fn all(input: &[u8]) -> io::Result<Vec<Vec<u8>>> {
+        let (mut lines, mut found) = (Lines::new(input), Vec::new());
+        while let Some((line, _)) = lines.next().await? {
+            found.push(line);
+        }
+        Ok(found)
+    }
+
+    #[tokio::test]
+    async fn line_endings_and_a_byte_order_mark_are_not_part_of_the_data() {
+        let lines = all(b"\xef\xbb\xbfa\r\n\nb\nc\r").await.expect("lines");
+        assert_eq!(lines, [&b"a"[..], b"", b"b", b"c\r"]);
+        assert!(all(BYTE_ORDER_MARK).await.expect("no line").is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_last_line_without_a_line_feed_survives_a_cancelled_read() {
+        let (mut producer, input) = tokio::io::duplex(64);
+        let mut lines = Lines::new(BufReader::new(input));
+        producer.write_all(b"last").await.expect("room");
+        assert!(lines.next().now_or_never().is_none());
+        drop(producer);
+        assert_eq!(
+            lines.next().await.expect("read"),
+            Some((b"last".to_vec(), 4))
+        );
+        assert_eq!(lines.next().await.expect("read"), None);
+    }
+
+    #[tokio::test]
+    async fn an_endless_line_is_read_only_to_the_limit() {
+        let mut lines = Lines::new(BufReader::new(tokio::io::repeat(b'x')));
+        let (line, _) = lines.next().await.expect("read").expect("a line");
+        assert_eq!(line.len(), INPUT_BYTES_MAX + 1);
+    }
+
+    #[tokio::test]
+    async fn utf_16_is_rejected() {
+        for input in [b"\xff\xfea\0\n\0", b"\xfe\xff\0a\0\n"] {
+            let error = all(input).await.expect_err("UTF-16");
+            assert!(error.to_string().contains("UTF-16"));
+        }
+    }
+}

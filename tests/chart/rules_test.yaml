@@ -124,7 +124,17 @@ tests:
       - {series: 'anabranch_store_low{namespace="a", pod="shared-shards-1"}', values: '0x4 1x20'}
       - {series: 'anabranch_stream_put_failed_records_total{namespace="a", stream="s", pod="g-0"}', values: '0+5x40'}
       - {series: 'anabranch_store_damaged_entries{namespace="a", pod="shared-shards-1"}', values: '0x8 1x20'}
+      - {series: 'anabranch_clock_doubt_seconds{namespace="a", pod="shared-shards-1", reason="outvoted"}', values: '3600x20'}
+      - {series: 'anabranch_clock_doubt_seconds{namespace="a", pod="shared-shards-2", reason="stopped"}', values: '3600x20'}
     alert_rule_test:
+      - {eval_time: 1m, alertname: AnabranchClockWrong, exp_alerts: []}
+      - eval_time: 4m
+        alertname: AnabranchClockWrong
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pod: shared-shards-1}
+            exp_annotations:
+              summary: The clock of shared-shards-1 has jumped, or differs from the others
+              runbook: docs/runbooks/clock-wrong.md
       - {eval_time: 1m, alertname: AnabranchDiskCorruption, exp_alerts: []}
       - eval_time: 4m
         alertname: AnabranchDiskCorruption

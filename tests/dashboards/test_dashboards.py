@@ -29,6 +29,7 @@ ZERO = {
     "AnabranchPutsFailing",
     "AnabranchStorageLow",
     "AnabranchDiskCorruption",
+    "AnabranchClockWrong",
     "AnabranchPrometheusUnavailable",
 }
 

@@ -297,6 +297,13 @@ data:
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} returns corrupt data'
               runbook: docs/runbooks/disk-corruption.md
+          - alert: AnabranchClockWrong
+            expr: max by (namespace, pod, instance) (anabranch_clock_doubt_seconds{reason!="stopped"}) > 0
+            for: 2m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The clock of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has jumped, or differs from the others'
+              runbook: docs/runbooks/clock-wrong.md
           - alert: AnabranchPutsFailing
             expr: sum by (namespace, stream) (rate(anabranch_stream_put_failed_records_total[2m])) > 0
             for: 2m
@@ -858,7 +865,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 774d8ede8e4e2335ba82b6e2bcabb8f3e273696cd82679df5023064169c6f57b
+        checksum/config: dc1156ee4635fd8c9dab3fe0c129d72df3ed6c6a0e7bf3078bfb187b4a8a8dcd
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

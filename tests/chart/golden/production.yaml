@@ -1178,6 +1178,13 @@ spec:
           annotations:
             summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} returns corrupt data'
             runbook: docs/runbooks/disk-corruption.md
+        - alert: AnabranchClockWrong
+          expr: max by (namespace, pod, instance) (anabranch_clock_doubt_seconds{reason!="stopped"}) > 0
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The clock of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has jumped, or differs from the others'
+            runbook: docs/runbooks/clock-wrong.md
         - alert: AnabranchPutsFailing
           expr: sum by (namespace, stream) (rate(anabranch_stream_put_failed_records_total[2m])) > 0
           for: 2m

@@ -5,7 +5,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, ControlFlow, RangeBounds};
+use std::ops::{Bound, ControlFlow, Range, RangeBounds};
 use std::sync::Arc;
 
 use anabranch_store::entry::{Entry, EntryBuilder, EntryKind, EntryPosition, Position};
@@ -106,66 +106,30 @@ impl LogStore {
         Some(encode_position(self.journal.shard(), committed))
     }
 
-    /// Reads entries for a follower or the state machine, and repairs damaged ones.
-    async fn read(&self, range: (Bound<u64>, Bound<u64>)) -> Result<Vec<LogEntry>, io::Error> {
+    /// Reads entries for a follower or the state machine, and repairs damaged ones. Takes no more entries once they have
+    /// `target_bytes`.
+    async fn read(
+        &self,
+        indexes: Range<u64>,
+        target_bytes: usize,
+    ) -> Result<Vec<LogEntry>, io::Error> {
         let mut attempts = RepairAttempts::default();
         loop {
-            match self.try_read(range) {
+            let is_on_disk = self.state(|state| {
+                indexes.start.max(state.first_index()) < indexes.end.min(state.tail_start())
+            });
+            let read = if is_on_disk {
+                let (journal, indexes) = (Arc::clone(&self.journal), indexes.clone());
+                let read = move || read_entries(&journal, indexes, target_bytes);
+                self.journal.read_blocking(read).await
+            } else {
+                read_entries(&self.journal, indexes.clone(), target_bytes)
+            };
+            match read {
                 Err(error) if self.log_repair.repair_after(&error, &mut attempts).await => {}
                 read => return read.map_err(io::Error::other),
             }
         }
-    }
-
-    fn try_read(&self, range: (Bound<u64>, Bound<u64>)) -> Result<Vec<LogEntry>, LogError> {
-        let (first, tail_start, end) =
-            self.state(|state| (state.first_index(), state.tail_start(), state.next_index()));
-        let from = match range.0 {
-            Bound::Included(from) => from,
-            Bound::Excluded(before) => before.saturating_add(1),
-            Bound::Unbounded => 0,
-        };
-        let to = match range.1 {
-            Bound::Included(last) => last.saturating_add(1),
-            Bound::Excluded(to) => to,
-            Bound::Unbounded => end,
-        };
-        let (from, to) = (from.max(first), to.min(end));
-        let mut entries = self.read_disk(from, to.min(tail_start))?;
-        for index in from.max(tail_start)..to {
-            let entry = self.state(|state| state.in_tail(index).cloned());
-            // `None`: evicted meanwhile, so it is on disk.
-            match entry {
-                Some(entry) => entries.push(library_entry(entry)?),
-                None => entries.extend(self.read_disk(index, index + 1)?),
-            }
-        }
-        Ok(entries)
-    }
-
-    fn read_disk(&self, from: u64, to: u64) -> Result<Vec<LogEntry>, LogError> {
-        let mut entries = Vec::new();
-        if from >= to {
-            return Ok(entries);
-        }
-        let mut failed = None;
-        let range = LogKey::between(self.journal.shard(), from, to);
-        let scanned =
-            self.journal
-                .store
-                .scan(Family::Log, &range, Order::Forward, &mut |key, value| {
-                    match decode(key, &value) {
-                        Ok(entry) => entries.push(entry),
-                        Err(error) => failed = Some(error),
-                    }
-                    if failed.is_some() {
-                        ControlFlow::Break(())
-                    } else {
-                        ControlFlow::Continue(())
-                    }
-                });
-        scanned?;
-        failed.map_or(Ok(entries), Err)
     }
 
     async fn write(&self, set: WriteSet) -> Result<(), io::Error> {
@@ -179,12 +143,89 @@ impl LogStore {
     }
 
     /// The position of the last entry before `end`, and where the entry after it is placed.
-    fn end_at(&self, end: u64) -> Result<Option<(Position, EntryPosition)>, io::Error> {
+    async fn end_at(&self, end: u64) -> Result<Option<(Position, EntryPosition)>, io::Error> {
         let Some(last) = end.checked_sub(1) else {
             return Ok(None);
         };
-        let envelope = self.journal.envelope(last).map_err(io::Error::other)?;
+        let journal = Arc::clone(&self.journal);
+        let envelope = self.journal.read_blocking(move || journal.envelope(last));
+        let envelope = envelope.await.map_err(io::Error::other)?;
         Ok(envelope.map(|envelope| (envelope.position, entry_position_after(&envelope))))
+    }
+}
+
+/// Blocks for the entries that are not in memory.
+fn read_entries(
+    journal: &Journal,
+    indexes: Range<u64>,
+    target_bytes: usize,
+) -> Result<Vec<LogEntry>, LogError> {
+    let ends = journal.with(|state| (state.first_index(), state.tail_start(), state.next_index()));
+    let (first, tail_start, end) = ends.ok_or(LogError::Reloading)?;
+    let (from, to) = (indexes.start.max(first), indexes.end.min(end));
+    let mut message = Message {
+        entries: Vec::new(),
+        bytes: 0,
+        target_bytes,
+    };
+    message.read_disk(journal, from, to.min(tail_start))?;
+    for index in from.max(tail_start)..to {
+        if message.is_full() {
+            break;
+        }
+        // `None`: evicted meanwhile, so it is on disk.
+        match journal
+            .with(|state| state.in_tail(index).cloned())
+            .flatten()
+        {
+            Some(entry) => message.push(library_entry(entry)?),
+            None => message.read_disk(journal, index, index + 1)?,
+        }
+    }
+    Ok(message.entries)
+}
+
+/// The entries of one read.
+struct Message {
+    entries: Vec<LogEntry>,
+    bytes: usize,
+    target_bytes: usize,
+}
+
+impl Message {
+    fn push(&mut self, entry: LogEntry) {
+        self.bytes += payload_bytes(&entry);
+        self.entries.push(entry);
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= self.target_bytes
+    }
+
+    fn read_disk(&mut self, journal: &Journal, from: u64, to: u64) -> Result<(), LogError> {
+        if from >= to {
+            return Ok(());
+        }
+        let mut decoded = Ok(());
+        let mut visit = |key: &[u8], value: Bytes| {
+            decoded = decode(key, &value).map(|entry| self.push(entry));
+            if decoded.is_err() || self.is_full() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        };
+        let range = LogKey::between(journal.shard(), from, to);
+        let store = &journal.store;
+        store.scan(Family::Log, &range, Order::Forward, &mut visit)?;
+        decoded
+    }
+}
+
+fn payload_bytes(entry: &LogEntry) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(Proposal::Read(stored)) => stored.payload().len(),
+        _ => 0,
     }
 }
 
@@ -213,8 +254,17 @@ impl RaftLogReader<Types> for LogStore {
         &mut self,
         range: RB,
     ) -> Result<Vec<LogEntry>, io::Error> {
-        self.read((range.start_bound().cloned(), range.end_bound().cloned()))
-            .await
+        let from = match range.start_bound() {
+            Bound::Included(from) => *from,
+            Bound::Excluded(before) => before.saturating_add(1),
+            Bound::Unbounded => 0,
+        };
+        let to = match range.end_bound() {
+            Bound::Included(last) => last.saturating_add(1),
+            Bound::Excluded(to) => *to,
+            Bound::Unbounded => u64::MAX,
+        };
+        self.read(from..to, usize::MAX).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -234,23 +284,9 @@ impl RaftLogReader<Types> for LogStore {
             self.throttle.reset();
             Permit::Free
         };
-        let mut entries = Vec::new();
-        let mut bytes = 0;
-        for index in start..end {
-            let entry = self
-                .read((Bound::Included(index), Bound::Excluded(index + 1)))
-                .await?;
-            for entry in &entry {
-                if let EntryPayload::Normal(Proposal::Read(stored)) = &entry.payload {
-                    bytes += stored.payload().len();
-                }
-            }
-            entries.extend(entry);
-            if bytes >= MESSAGE_TARGET_BYTES {
-                break;
-            }
-        }
+        let entries = self.read(start..end, MESSAGE_TARGET_BYTES).await?;
         if permit == Permit::Charged {
+            let bytes: usize = entries.iter().map(payload_bytes).sum();
             self.throttle.charge(bytes as u64);
         }
         Ok(entries)
@@ -349,7 +385,7 @@ impl RaftLogStorage<Types> for LogStore {
         }
         let mut set = WriteSet::new();
         set.delete_range(Family::Log, LogKey::from(self.journal.shard(), end));
-        let kept = self.end_at(end)?;
+        let kept = self.end_at(end).await?;
         self.write(set).await?;
         let initial_state = LogState::uninitialized(self.journal.initial_state()).entry_position;
         self.journal.with_mut(|state| {

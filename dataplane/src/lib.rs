@@ -9,6 +9,8 @@
 //! Invariant: no other crate reads flags, environment variables, the system clock or system randomness.
 
 pub mod cli;
+mod closed_store;
 pub mod cluster;
 mod pipes;
+mod preflight;
 pub mod standalone;

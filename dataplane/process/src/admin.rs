@@ -45,9 +45,26 @@ impl Admin {
         TowerToHyperService::new(self.router().merge(pages))
     }
 
+    /// Like [`Admin::service_with`]. `/healthz` fails while `liveness` returns a reason to restart the process.
+    pub fn service_with_liveness(
+        self,
+        pages: AdminPages,
+        liveness: impl Fn() -> Result<(), String> + Clone + Send + Sync + 'static,
+    ) -> TowerToHyperService<Router> {
+        TowerToHyperService::new(self.router_with(liveness).merge(pages))
+    }
+
     pub fn router(self) -> Router {
+        self.router_with(|| Ok(()))
+    }
+
+    fn router_with(
+        self,
+        liveness: impl Fn() -> Result<(), String> + Clone + Send + Sync + 'static,
+    ) -> Router {
+        let healthz = move || std::future::ready(probe(liveness(), "ok\n"));
         Router::new()
-            .route("/healthz", get(|| async { "ok\n" }))
+            .route("/healthz", get(healthz))
             .route("/readyz", get(readyz))
             .route("/metrics", get(metrics))
             .with_state(self)
@@ -55,8 +72,12 @@ impl Admin {
 }
 
 async fn readyz(State(admin): State<Admin>) -> Response {
-    match (admin.readiness)() {
-        Ok(()) => "ready\n".into_response(),
+    probe((admin.readiness)(), "ready\n")
+}
+
+fn probe(result: Result<(), String>, success: &'static str) -> Response {
+    match result {
+        Ok(()) => success.into_response(),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
 }

@@ -1,43 +1,75 @@
-//! `anabranch check`: verifies a data directory without a server.
+//! `anabranch check`: verifies a data directory without a server, and repairs it on request.
 
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_line,
 };
-use anabranch_store_rocksdb::{
-    CheckReport, ReserveSize, RocksOptions, RocksStore, check_before_migration, needs_migration,
-};
+use anabranch_store::Store;
+use anabranch_store::entry::Entry;
+use anabranch_store_rocksdb::{Finding, Inspection, RocksOptions, repair};
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
 
+use crate::closed_store::ShardNames;
+
 /// Verify the data directory of a stopped server
 ///
-/// Repairs the index, reads every record and says which are damaged. A server with replicas repairs these itself.
-/// A directory of data format 1 is read up to its first damage, and is not migrated.
+/// Reads every record and says which are damaged. A server with replicas repairs these itself. Without --repair, the command
+/// changes nothing and works on a read-only mount. Exits with 3 if it finds damage, and with 1 if it cannot read the directory.
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
     /// The data directory, as in `--data-dir` of the server
     directory: PathBuf,
 
+    /// First build a damaged index or manifest again, accept the loss of missing segments, and migrate a directory of data format
+    /// 1 that has damaged records
+    #[arg(long)]
+    repair: bool,
+
     #[command(flatten)]
     output: OutputArgs,
 }
 
+/// What is in a data directory.
+#[derive(Default)]
+struct Report {
+    log_entries: u64,
+    log_bytes: u64,
+    /// Values that are not log entries.
+    other_values: u64,
+    /// One line for each damaged log entry.
+    damaged: Vec<String>,
+    findings: Vec<Finding>,
+}
+
 pub(super) fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
-    let report = check(&args.directory).map_err(Failure::Other)?;
-    let damaged = report.damaged.iter().map(ToString::to_string);
+    let context = |verb| format!("{verb} {}", args.directory.display());
+    let mut repairs = Vec::new();
+    if args.repair {
+        let repaired = repair(&args.directory, &RocksOptions::default());
+        repairs = repaired
+            .with_context(|| context("repair"))
+            .map_err(Failure::Other)?;
+    }
+    let report = check(&args.directory).with_context(|| context("check"));
+    let report = report.map_err(Failure::Other)?;
+    let findings = report.findings.iter().map(|finding| &finding.text);
     match args.output.output {
         Output::Json => print_json(&json!({
             "logEntries": report.log_entries,
             "logBytes": report.log_bytes,
             "otherValues": report.other_values,
-            "damaged": damaged.collect::<Vec<_>>(),
+            "damaged": report.damaged,
+            "findings": findings.collect::<Vec<_>>(),
+            "repairs": repairs,
         }))?,
         Output::Text => {
-            for line in damaged {
-                print_line(&line)?;
+            for line in repairs.iter().chain(&report.damaged).chain(findings) {
+                print_line(line)?;
             }
             print_line(&format!(
                 "{} log entries with {} bytes are whole, {} are damaged",
@@ -47,28 +79,39 @@ pub(super) fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
             ))?;
         }
     }
-    Ok(if report.damaged.is_empty() {
-        Outcome::Done
-    } else {
+    let has_damage = !report.damaged.is_empty() || report.findings.iter().any(|it| it.is_damage);
+    Ok(if has_damage {
         Outcome::Partly
+    } else {
+        Outcome::Done
     })
 }
 
-fn check(directory: &Path) -> anyhow::Result<CheckReport> {
-    // Opening would create it.
-    if !directory.join("FORMAT").exists() {
-        anyhow::bail!("{} is not a data directory", directory.display());
-    }
-    let context = || format!("check {}", directory.display());
-    if needs_migration(directory) {
-        return check_before_migration(directory).with_context(context);
-    }
-    let options = RocksOptions {
-        reserve: ReserveSize::Bytes(0),
-        ..RocksOptions::default()
+fn check(directory: &Path) -> anyhow::Result<Report> {
+    let mut inspection = Inspection::read_only(directory, &RocksOptions::default())?;
+    let (catalog, other_values) = inspection.catalog()?;
+    let names = ShardNames::read(&(catalog as Arc<dyn Store>));
+    let mut report = Report {
+        other_values,
+        ..Report::default()
     };
-    let check = || RocksStore::open(directory, &options)?.check();
-    // Opening repairs an index whose damage was found by reading it.
-    let report = check().or_else(|_| check());
-    report.with_context(context)
+    inspection.visit_entries(&mut |key, value| {
+        // An entry has checksums of its own, which also show damage from before a migration.
+        let verified = value.map_err(|error| error.to_string()).and_then(|bytes| {
+            Entry::decode(key, &bytes).map_err(|error| format!("corrupt: {error}"))?;
+            Ok(bytes.len() as u64)
+        });
+        match verified {
+            Ok(bytes) => {
+                report.log_entries += 1;
+                report.log_bytes += bytes;
+            }
+            Err(damage) => report
+                .damaged
+                .push(format!("{}: {damage}", names.of(key.shard))),
+        }
+        ControlFlow::Continue(())
+    })?;
+    report.findings = inspection.findings();
+    Ok(report)
 }

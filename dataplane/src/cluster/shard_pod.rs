@@ -3,6 +3,7 @@
 //! The pod reads the list of its shards from its own disk, so it starts without the Kubernetes API. It needs the
 //! catalog only for retention periods and shard settings.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use anabranch_net::{
     ClientTimeouts, ConnectionMetrics, Connections, Connector, connector_for, grpc, incoming,
 };
 use anabranch_process::{
-    BoundedClock, Clock, Entropy as _, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
+    AdminPages, Clock, Entropy as _, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
 };
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{
@@ -32,9 +33,12 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use super::ShardOptions;
-use crate::standalone::assemble::{account, open_store, restore_tables, shard_limits};
+use crate::closed_store::{ClosedStore, Owner};
+use crate::preflight::check_ports;
+use crate::standalone::assemble::{account, open_and_answer_probes, restore_tables, shard_limits};
+use crate::standalone::clock::ClockKeeper;
 use crate::standalone::limits::limits;
-use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, admin, bind};
+use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, admin, bind, liveness};
 use crate::standalone::{retention, scrubbing};
 
 /// Maximum bytes of unacknowledged appends, over all shards of the pod.
@@ -51,10 +55,21 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     anabranch_store::failpoints::arm_from_environment()?;
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
-    // Before the store is opened: a migration cannot be undone.
+    // Up to the opening, a start that fails leaves the directory as it was.
     let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
-    let (directory, storage) = (&options.data_dir, &options.storage);
-    let store = open_store(directory, storage, &store_metrics, options.admin_listen).await?;
+    let (stop_requests, stop_background) = (CancellationToken::new(), CancellationToken::new());
+    let tasks = TaskTracker::new();
+    let tls = super::open_tls(&options.cluster, &tasks, &stop_background)?;
+    // One listener for the whole run, so that no signal is missed. Process 1 of a container ignores a signal without one.
+    let mut signal = pin!(stop_signal());
+    let store = tokio::select! {
+        biased;
+        signal = &mut signal => {
+            info!(signal = signal?, "stopping before the start is complete");
+            return Ok(());
+        }
+        store = Box::pin(open_store(&options, &store_metrics)) => store?,
+    };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let limits = limits(&options.limits);
     let manifest = open_shard_manifest(Arc::clone(&store)).await?;
@@ -64,10 +79,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     };
     let namespace = options.cluster.namespace.clone();
     let known = Arc::new(KnownAddresses::new(namespace, options.cluster.shard_port));
-    let (stop_requests, stop_background) = (CancellationToken::new(), CancellationToken::new());
-    let tasks = TaskTracker::new();
-    let tls = super::open_tls(&options.cluster, &tasks, &stop_background)?;
     let peers = peers(connector_for(tls.as_ref()), Arc::clone(&known), &own);
+    let keeper = clock_keeper(&options, &peers, &registry)?;
     let shards = ShardRegistry::replicated(
         Arc::clone(&store),
         ShardLimits {
@@ -75,7 +88,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
             ..shard_limits(&options.storage, INFLIGHT_BYTES_MAX)
         },
         keys.ring(),
-        Arc::clone(&clock),
+        Arc::clone(&keeper.clock) as _,
         Arc::clone(&peers),
     );
     let served = Arc::new(ServedShards {
@@ -86,22 +99,11 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         metrics: ShardMetrics::register(&registry)?,
         clock: Arc::clone(&clock),
     });
-    let states = local_states(&options, &served, &keys, &registry)?;
+    let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
-    start_background_tasks(
-        &options,
-        &served,
-        &manifest,
-        known,
-        clock,
-        limits,
-        &store_metrics,
-        &tasks,
-        &stop_background,
-    )
-    .await?;
     let shards = Arc::clone(&served.registry);
-    let pages = admin(Arc::clone(&store), shards, store_metrics, registry).service();
+    let pages = admin(Arc::clone(&store), shards, store_metrics.clone(), registry);
+    let pages = pages.service_with_liveness(AdminPages::new(), liveness(Arc::clone(&store)));
     if let Some(address) = options.admin_listen {
         let connections =
             Connections::new(ADMIN_CONNECTIONS_MAX, ADMIN_TIMEOUTS, stop_requests.clone());
@@ -111,7 +113,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     info!(listen = %listener.local_addr()?, pod = %options.pod, "ready");
     let service = ShardServer {
         served: Arc::clone(&served),
-        manifest,
+        manifest: Arc::clone(&manifest),
         keys,
         store,
         states: Arc::new(states),
@@ -120,6 +122,20 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     };
     service.register_shards().map_err(anyhow::Error::msg)?;
     let registry = Arc::clone(&served.registry);
+    keeper.resume(&registry, registry.registered()).await;
+    // After the registration: a shard that retention uses before it would start without its replicas.
+    start_background_tasks(
+        &options,
+        &served,
+        &manifest,
+        known,
+        keeper,
+        limits,
+        &store_metrics,
+        &tasks,
+        &stop_background,
+    )
+    .await?;
     let groups = Arc::clone(&registry) as _;
     let replicas = RaftServer::new(Arc::clone(&peers), groups, stop_requests.clone());
     let led = registry.lead_leaderless_shards();
@@ -130,7 +146,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         .add_service(replicas.into_service())
         .serve_with_incoming_shutdown(incoming(listener, tls, connections), ending);
     let serving = tokio::spawn(serving);
-    let signal = stop_signal().await?;
+    let signal = signal.await?;
     info!(signal, "stopping");
     // Move the leaders before refusing requests, so that writes continue at the new leaders without an error.
     peers.leave().await;
@@ -148,10 +164,46 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The guarded clock of this pod. The majority of the pods that share shards with it overrules its system clock.
+fn clock_keeper(
+    options: &ShardOptions,
+    peers: &Arc<Peers>,
+    metrics: &Registry,
+) -> anyhow::Result<ClockKeeper> {
+    let cache = StateCache::new(Some(options.data_dir.clone()));
+    let keeper = ClockKeeper::new(Arc::new(SystemClock), cache, &options.storage, metrics)?;
+    peers.report_time(|| SystemClock.now());
+    let peers = Arc::clone(peers);
+    keeper.clock.compare_with(move || peers.system_times());
+    Ok(keeper)
+}
+
+/// Opens the data directory, after it has tried the steps of the start that can fail.
+async fn open_store(
+    options: &ShardOptions,
+    metrics: &StoreMetrics,
+) -> anyhow::Result<Arc<dyn Store>> {
+    account(&options.account_id, &options.region)?;
+    let (directory, storage) = (&options.data_dir, &options.storage);
+    let closed = ClosedStore::inspect(directory, storage, metrics, Owner::ShardPod).await?;
+    let manifest = ShardManifest::open(closed.catalog(), 0).await;
+    manifest.context("read the shard manifest of this disk")?;
+    check_ports(
+        [options.listen]
+            .into_iter()
+            .chain(options.admin_listen)
+            .collect(),
+    )
+    .await?;
+    super::client().await?;
+    open_and_answer_probes(closed, options.admin_listen).await
+}
+
 fn local_states(
     options: &ShardOptions,
     served: &ServedShards,
     keys: &Arc<KeyFile>,
+    keeper: &ClockKeeper,
     metrics: &Registry,
 ) -> anyhow::Result<LocalStates> {
     let account = account(&options.account_id, &options.region)?;
@@ -159,7 +211,7 @@ fn local_states(
         Arc::clone(&served.registry),
         restore_tables(&account, options.table_bytes_max),
         Arc::clone(keys),
-        Arc::clone(&served.clock),
+        Arc::clone(&keeper.clock) as _,
         metrics,
     )?)
 }
@@ -226,12 +278,13 @@ async fn start_background_tasks(
     served: &Arc<ServedShards>,
     manifest: &Arc<ShardManifest>,
     known: Arc<KnownAddresses>,
-    clock: Arc<dyn Clock>,
+    keeper: ClockKeeper,
     limits: anabranch_domain::quota::Limits,
     store_metrics: &StoreMetrics,
     tasks: &TaskTracker,
     ends: &CancellationToken,
 ) -> anyhow::Result<()> {
+    let clock: Arc<dyn Clock> = Arc::clone(&keeper.clock) as _;
     let place = CatalogConfig {
         namespace: options.cluster.namespace.clone(),
         role: Role::ShardPod,
@@ -262,12 +315,13 @@ async fn start_background_tasks(
         Arc::clone(served),
         ends.clone(),
     ));
+    tasks.spawn(keeper.run(Arc::clone(&catalog) as _, ends.clone()));
     let is_ours = Arc::clone(manifest);
     tasks.spawn(retention::trim_periodically(
         catalog as Arc<dyn Catalog>,
         Arc::clone(&served.registry),
         move |shard| is_ours.has(shard),
-        Arc::new(BoundedClock::new(clock)),
+        clock,
         store_metrics.clone(),
         options.storage.retention_interval,
         ends.clone(),

@@ -1,41 +1,45 @@
 //! Builds the components of a standalone server from its options. Opens files but starts no tasks.
 
-use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::LocalCatalog;
+use anabranch_catalog::{Catalog as _, LocalCatalog};
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_domain::catalog::Account;
-use anabranch_domain::{AccountId, Region};
+use anabranch_domain::{AccountId, InitialState, Region};
 use anabranch_gateway::{Metrics, Services, Subscriptions};
-use anabranch_process::{Clock, Entropy, SystemClock, SystemEntropy};
+use anabranch_process::{Clock, Entropy, StateCache, SystemClock, SystemEntropy};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardMetrics, ShardRegistry, ShardSketches, StoreMetrics, Throttles,
 };
 use anabranch_shard_api::{KeyFile, ShardClient, StateClient};
 use anabranch_state::{LocalStates, Restore};
 use anabranch_store::keys::CatalogKey;
-use anabranch_store::{DiskFault, Family, Store, StoreError, WriteSet, commit};
-use anabranch_store_rocksdb::{ReserveSize, RocksOptions, RocksStore, needs_migration};
+use anabranch_store::{Family, Store, WriteSet, commit};
 use anabranch_tables::RestoreTables;
 use anabranch_wire::opaque_token::TokenKey;
 use anyhow::Context;
 use prometheus::Registry;
-use tracing::warn;
 
-use super::{StandaloneOptions, limits, migrating};
+use super::clock::ClockKeeper;
+pub(crate) use super::migrating::open_and_answer_probes;
+use super::{StandaloneOptions, limits};
+use crate::closed_store::{ClosedStore, Owner};
+use crate::preflight;
 use crate::standalone::options::StorageOptions;
 
 /// How long a put waits for a reshard. Longer than any reshard takes, and shorter than the read timeout of every SDK.
 pub(crate) const PUT_TIME_LIMIT: Duration = Duration::from_secs(10);
+
+/// In the data directory, unless the options name another file.
+const KEY_FILE: &str = "encryption-keys.yaml";
 
 /// The components of a standalone server.
 pub(crate) struct Components {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) served: Arc<ServedShards>,
     pub(crate) services: Arc<Services>,
+    pub(crate) keeper: ClockKeeper,
     pub(crate) registry: Registry,
     pub(crate) store_metrics: StoreMetrics,
     pub(crate) consumer_metrics: ConsumerMetrics,
@@ -45,23 +49,63 @@ pub(crate) struct Components {
 pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Components> {
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
-    // Before the store is opened: a migration cannot be undone.
     let account = account(&options.account_id, &options.region)?;
-    let given_keys = options.encryption_keys.as_deref().map(KeyFile::read);
-    let given_keys = given_keys.transpose()?;
-    let (directory, storage) = (&options.data_dir, &options.storage);
-    let store = open_store(directory, storage, &store_metrics, options.admin_listen).await?;
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
-    let keys = Arc::new(match given_keys {
-        Some(keys) => keys,
-        None => KeyFile::read_or_create(&directory.join("encryption-keys.yaml"), &*entropy)?,
-    });
     let limits = limits::limits(&options.limits);
+    let (directory, storage) = (&options.data_dir, &options.storage);
+    // Up to the opening, a start that fails leaves the directory as it was.
+    let closed =
+        ClosedStore::inspect(directory, storage, &store_metrics, Owner::SingleServer).await?;
+    preflight::check_standalone(options, account.id, None).await?;
+    LocalCatalog::open(closed.catalog(), Arc::new(SystemClock), account, limits)?;
+    let (closed, found_keys) = read_keys(options, closed).await?;
+    let store = open_and_answer_probes(closed, options.admin_listen).await?;
+    let machine = Machine {
+        store,
+        clock: Arc::new(SystemClock),
+        entropy: Arc::new(SystemEntropy::new()),
+    };
+    assemble_on(machine, options, found_keys, registry, store_metrics).await
+}
+
+/// What a server uses of its machine. The model test simulates it.
+pub(super) struct Machine {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) entropy: Arc<dyn Entropy>,
+}
+
+/// Builds all components on an open store.
+pub(super) async fn assemble_on(
+    machine: Machine,
+    options: &StandaloneOptions,
+    found_keys: Option<KeyFile>,
+    registry: Registry,
+    store_metrics: StoreMetrics,
+) -> anyhow::Result<Components> {
+    let Machine {
+        store,
+        clock,
+        entropy,
+    } = machine;
+    let account = account(&options.account_id, &options.region)?;
+    let limits = limits::limits(&options.limits);
+    let (directory, storage) = (&options.data_dir, &options.storage);
+    let keeper = ClockKeeper::new(
+        Arc::clone(&clock),
+        StateCache::new(Some(directory.clone())),
+        storage,
+        &registry,
+    )?;
+    // For times that are stored. Requests are judged by the system clock, which clients share.
+    let guarded: Arc<dyn Clock> = Arc::clone(&keeper.clock) as _;
+    let keys = Arc::new(match found_keys {
+        Some(keys) => keys,
+        None => KeyFile::read_or_create(&directory.join(KEY_FILE), &*entropy)?,
+    });
     let restore = restore_tables(&account, options.tables.table_bytes_max);
     let catalog = LocalCatalog::open(
         Arc::clone(&store),
-        Arc::clone(&clock),
+        Arc::clone(&guarded),
         account,
         limits.clone(),
     )?;
@@ -69,8 +113,14 @@ pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Comp
         Arc::clone(&store),
         shard_limits(&options.storage, options.bounds.inflight_request_bytes),
         keys.ring(),
-        Arc::clone(&clock),
+        Arc::clone(&guarded),
     );
+    let snapshot = catalog.snapshot();
+    let stored = snapshot.streams.values().flat_map(|it| it.shards.values());
+    let stored = stored
+        .map(|shard| (shard.uid, InitialState::of(shard)))
+        .collect();
+    keeper.resume(&shards, stored).await;
     let served = Arc::new(ServedShards {
         registry: Arc::new(shards),
         sketches: ShardSketches::new(&limits.shard),
@@ -83,7 +133,7 @@ pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Comp
         Arc::clone(&served.registry),
         restore,
         Arc::clone(&keys),
-        Arc::clone(&clock),
+        guarded,
         &registry,
     )?);
     let services = Services {
@@ -105,60 +155,27 @@ pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Comp
         store,
         served,
         services: Arc::new(services),
+        keeper,
         consumer_metrics: ConsumerMetrics::register(&registry)?,
         registry,
         store_metrics,
     })
 }
 
-/// Opens the data directory. During a migration, `admin_listen` answers probes.
-pub(crate) async fn open_store(
-    directory: &Path,
-    storage: &StorageOptions,
-    metrics: &StoreMetrics,
-    admin_listen: Option<SocketAddr>,
-) -> anyhow::Result<Arc<dyn Store>> {
-    let rocks = RocksOptions {
-        reserve: storage
-            .reserve_bytes
-            .map_or(ReserveSize::Share, ReserveSize::Bytes),
-        block_cache_bytes: to_usize(storage.block_cache_bytes),
-        observer: Some(Arc::new(metrics.clone())),
-        ..RocksOptions::default()
-    };
-    let opened = match admin_listen {
-        Some(address) if needs_migration(directory) => {
-            migrating::open_and_answer_probes(directory, &rocks, address).await?
-        }
-        _ => RocksStore::open(directory, &rocks),
-    };
-    let store = opened.map_err(|error| {
-        let hint = hint(&error);
-        let context = format!("open the data directory {}{hint}", directory.display());
-        anyhow::Error::new(error).context(context)
-    })?;
-    let usage = store.usage()?;
-    if usage.reserve_bytes < rocks.reserve_bytes_min() {
-        warn!(
-            reserve_bytes = usage.reserve_bytes,
-            minimum_bytes = rocks.reserve_bytes_min(),
-            "file system too small for the disk reserve: deleting streams may fail once the disk is full"
-        );
+/// Reads the keys for encryption at rest. `None` if their file does not exist, and no record needs it.
+async fn read_keys(
+    options: &StandaloneOptions,
+    mut closed: ClosedStore,
+) -> anyhow::Result<(ClosedStore, Option<KeyFile>)> {
+    if let Some(path) = &options.encryption_keys {
+        return Ok((closed, Some(KeyFile::read(path)?)));
     }
-    Ok(Arc::new(store))
-}
-
-/// A hint for the user if the data directory cannot be opened and the error itself has none.
-fn hint(error: &StoreError) -> &'static str {
-    match error {
-        StoreError::Disk {
-            fault: DiskFault::ReadOnly,
-            ..
-        } => {
-            " (the file system is read-only; if the kernel remounted it after an error, check the disk first)"
-        }
-        _ => "",
+    let path = options.data_dir.join(KEY_FILE);
+    let bytes = path.metadata().ok().map(|file| file.len());
+    if bytes.unwrap_or(0) == 0 {
+        closed = closed.check_needs_no_keys(path.clone()).await?;
     }
+    Ok((closed, bytes.map(|_| KeyFile::read(&path)).transpose()?))
 }
 
 pub(crate) fn account(id: &str, region: &str) -> anyhow::Result<Account> {

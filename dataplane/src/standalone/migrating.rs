@@ -1,31 +1,32 @@
 //! Answers probes while the data directory is migrated, so that Kubernetes does not restart the pod.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_net::{ClientTimeouts, Connections};
 use anabranch_process::Admin;
-use anabranch_store::StoreError;
-use anabranch_store_rocksdb::{RocksOptions, RocksStore};
-use anyhow::Context;
+use anabranch_store::Store;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use super::serve::{ADMIN_CONNECTIONS_MAX, bind};
+use crate::closed_store::ClosedStore;
 
 const TIMEOUTS: ClientTimeouts = ClientTimeouts {
     request_head_max: Duration::from_secs(10),
     idle_max: Duration::from_secs(10),
 };
 
-/// Opens the store. Meanwhile `address` says that the process is healthy and not ready. The port is free again afterwards.
-pub(super) async fn open_and_answer_probes(
-    directory: &Path,
-    options: &RocksOptions,
-    address: SocketAddr,
-) -> anyhow::Result<Result<RocksStore, StoreError>> {
+/// Opens the store. During a migration, `admin_listen` says that the process is healthy and not ready. The port is free again
+/// afterwards.
+pub(crate) async fn open_and_answer_probes(
+    store: ClosedStore,
+    admin_listen: Option<SocketAddr>,
+) -> anyhow::Result<Arc<dyn Store>> {
+    let Some(address) = admin_listen.filter(|_| store.needs_migration()) else {
+        return store.open().await;
+    };
     let admin = Admin {
         registry: Registry::new(),
         readiness: Arc::new(|| {
@@ -36,11 +37,9 @@ pub(super) async fn open_and_answer_probes(
     let stop = CancellationToken::new();
     let connections = Connections::new(ADMIN_CONNECTIONS_MAX, TIMEOUTS, stop.clone());
     let serving = connections.serve(bind(address).await?, admin.service(), None);
-    let (directory, options) = (directory.to_owned(), options.clone());
-    let opening = tokio::task::spawn_blocking(move || {
+    let opening = async {
         let _stop_serving = stop.drop_guard();
-        RocksStore::open(&directory, &options)
-    });
-    serving.await;
-    opening.await.context("migrate the data directory")
+        store.open().await
+    };
+    tokio::join!(opening, serving).0
 }

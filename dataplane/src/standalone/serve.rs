@@ -278,7 +278,7 @@ impl RunningServer {
                 Err("the server is starting".to_owned())
             }
         });
-        let pages = pages.service_with(console);
+        let pages = pages.service_with_liveness(console, liveness(Arc::clone(&components.store)));
         self.tasks.spawn(connections.serve(listener, pages, None));
         Ok(())
     }
@@ -433,10 +433,14 @@ pub(crate) fn admin(
     let store_of_probe = Arc::clone(&store);
     Admin {
         registry,
-        readiness: Arc::new(move || match store_of_probe.usage() {
-            Ok(_) => Ok(()),
-            Err(failed) => Err(format!("cannot read the store: {failed}")),
-        }),
+        // A low disk stays ready: consumers must still reach its records.
+        readiness: Arc::new(
+            move || match (store_of_probe.unwritable(), store_of_probe.usage()) {
+                (Some(why), _) => Err(format!("cannot write to the store: {}", why.error)),
+                (None, Err(failed)) => Err(format!("cannot read the store: {failed}")),
+                (None, Ok(_)) => Ok(()),
+            },
+        ),
         before_scrape: Arc::new(move || {
             let (found, replaced) = shards.damage().counts();
             metrics.set_damage(found, replaced);
@@ -447,6 +451,16 @@ pub(crate) fn admin(
                 Err(failed) => warn!(%failed, "cannot read the disk usage"),
             }
         }),
+    }
+}
+
+/// Fails if the store does not write, and a new process could.
+pub(crate) fn liveness(
+    store: Arc<dyn Store>,
+) -> impl Fn() -> Result<(), String> + Clone + Send + Sync {
+    move || match store.unwritable() {
+        Some(why) if why.needs_restart => Err(format!("cannot write to the store: {}", why.error)),
+        _ => Ok(()),
     }
 }
 

@@ -1,20 +1,23 @@
 //! Group commit: queued write sets form one frame of the log, which is written with one sync. Their callbacks run in order.
 //!
 //! After a write has failed, all later writes fail too, until the process restarts. A log therefore never has a gap. A
-//! full disk is an exception: write sets that must not be refused are retried in order until there is space.
+//! shortage of disk space, file descriptors or memory is an exception: write sets that must not be refused are retried in order
+//! until it has passed.
 
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use anabranch_store::{
-    Family, GroupCommitStats, Operation, Reserve, StoreError, StoreObserver, failpoints,
-};
+use anabranch_store::{Family, GroupCommitStats, Operation, Reserve, StoreError, failpoints};
 use tracing::{error, info, warn};
 
 use crate::data_dir::DataDir;
+use crate::fault::needs_reopening;
 use crate::fsync_probe::FsyncProbe;
+use crate::health::{Health, Shortage, check_headroom};
 use crate::index::{Deleted, Index};
+use crate::inspection::Survey;
+use crate::options::RocksOptions;
 use crate::queue::{Answer, CommitQueue, Pending, Request};
 use crate::reserve::DiskReserve;
 use crate::segments::contents::Remains;
@@ -22,10 +25,8 @@ use crate::segments::files::{OpenSegments, SegmentFiles};
 use crate::segments::frame::{Frame, FrameBuilder};
 use crate::segments::sparse::Copied;
 use crate::segments::writer::LogWriter;
+use crate::shared_database::SharedDatabase;
 use crate::tuning::INDEX_BYTES_MAX;
-
-/// Retry interval on a full disk.
-const FULL_DISK_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// With async durability, a write is synced after at most this time.
 pub const ASYNC_SYNC_DELAY_MAX: Duration = Duration::from_millis(200);
@@ -47,12 +48,15 @@ pub(crate) struct Committer {
     pub(crate) fsync_probe: FsyncProbe,
     pub(crate) queue: Arc<CommitQueue>,
     pub(crate) reserve: Arc<DiskReserve>,
-    pub(crate) observer: Option<Arc<dyn StoreObserver>>,
+    pub(crate) health: Arc<Health>,
+    /// The database of `index`, for readers.
+    pub(crate) readers: Arc<SharedDatabase>,
+    pub(crate) options: RocksOptions,
     pub(crate) flushes: Flushes,
     /// When the oldest unsynced write must be synced.
     pub(crate) sync_at: Option<Instant>,
     /// The directory stays locked until the thread ends.
-    pub(crate) _data_dir: Arc<DataDir>,
+    pub(crate) data_dir: Arc<DataDir>,
 }
 
 /// Flushes of the index.
@@ -80,11 +84,12 @@ impl Committer {
 
     fn run(mut self) {
         let queue = Arc::clone(&self.queue);
-        let _refuse_on_exit = RefuseOnExit(&queue);
+        let _refuse_on_exit = RefuseOnExit(&queue, Arc::clone(&self.health));
         let mut group = Vec::new();
         while queue.take(&mut group, self.wake_at()) {
             if let Err(error) = self.commit_or_sync(&mut group) {
                 error!(%error, "disk failed: all writes are refused until the next start");
+                self.health.fail(&error);
                 refuse(group.drain(..), &error);
                 return self.refuse_all(&error);
             }
@@ -96,13 +101,14 @@ impl Committer {
     pub(crate) fn commit_queued(&mut self) {
         let queue = Arc::clone(&self.queue);
         let mut group = Vec::new();
-        while !queue.is_empty() || self.flushes.running.is_some() || self.log.needs_note() {
+        while !queue.is_empty() || self.flushes.is_pending() || self.log.needs_note() {
             queue.take(&mut group, Some(Instant::now()));
             thread::yield_now();
             if let Err(error) = self.commit_or_sync(&mut group) {
                 refuse(group.drain(..), &error);
                 self.flushes.refuse(&error);
-                drop(RefuseOnExit(&queue));
+                self.health.fail(&error);
+                drop(RefuseOnExit(&queue, Arc::clone(&self.health)));
                 return;
             }
         }
@@ -130,7 +136,7 @@ impl Committer {
     }
 
     fn wake_at(&self) -> Option<Instant> {
-        let is_flushing = self.flushes.running.is_some();
+        let is_flushing = self.flushes.is_pending();
         let poll_at = is_flushing.then(|| Instant::now() + FLUSH_POLL_INTERVAL);
         let note_at = self.log.needs_note().then(|| Instant::now() + NOTE_DELAY);
         [self.sync_at, poll_at, note_at].into_iter().flatten().min()
@@ -138,7 +144,16 @@ impl Committer {
 
     /// Releases what the last flush has freed, and starts the next one if it is due.
     fn flush_index(&mut self) -> Result<(), StoreError> {
-        if self.flushes.running.is_some() && self.index.database.is_flushed() {
+        let mut shortage = self.shortage();
+        if self.flushes.running.is_some() && !self.index.database()?.is_flushed() {
+            // A flush that has failed never ends.
+            return match self.index.database()?.check_writable() {
+                Err(error) if needs_reopening(&error) => self.reopen_index(error, &mut shortage),
+                Err(error) if !error.is_retryable() => Err(error),
+                _ => Ok(()),
+            };
+        }
+        if self.flushes.running.is_some() {
             failpoints::pass(failpoints::RELEASE_BEFORE_FILES)?;
             if let Some(flush) = self.flushes.running.take() {
                 let Deleted { unused, mut sparse } = flush.deleted;
@@ -153,20 +168,71 @@ impl Committer {
         let is_due = segment >= self.flushes.segment + SEGMENTS_PER_FLUSH
             || self.index.unflushed_bytes >= INDEX_BYTES_MAX
             || !self.flushes.waiting.is_empty();
-        if is_due && self.flushes.running.is_none() {
+        if is_due {
             if !self.log.is_synced() {
                 self.sync()?;
             }
             let with_sparse = !self.flushes.waiting.is_empty();
-            let deleted = wait_for_space(&self.queue, || {
-                failpoints::pass(failpoints::RELEASE_BEFORE_FLUSH)?;
-                self.index.start_flush(&self.files.segments(), with_sparse)
-            })?;
+            let deleted = loop {
+                if let Err(error) = failpoints::pass(failpoints::RELEASE_BEFORE_FLUSH) {
+                    shortage.pause(error)?;
+                    continue;
+                }
+                match self.index.start_flush(&self.files.segments(), with_sparse) {
+                    Ok(deleted) => break deleted,
+                    Err(error) if needs_reopening(&error) => {
+                        self.reopen_index(error, &mut shortage)?
+                    }
+                    Err(error) => shortage.pause(error)?,
+                }
+            };
             let waiting = std::mem::take(&mut self.flushes.waiting);
             self.flushes.segment = segment;
             self.flushes.running = Some(Flush { deleted, waiting });
         }
         Ok(())
+    }
+
+    fn shortage(&self) -> Shortage {
+        Shortage::new(&self.health, &self.queue)
+    }
+
+    /// Waits until the shortage that has stopped RocksDB is over. Then opens it again and replays the log, as a start does.
+    fn reopen_index(
+        &mut self,
+        cause: StoreError,
+        shortage: &mut Shortage,
+    ) -> Result<(), StoreError> {
+        self.sync()?;
+        // Until here and during this wait, the stopped database still serves reads.
+        shortage.pause(cause.clone())?;
+        while let Err(error) = check_headroom(&self.data_dir.path().join("headroom.tmp")) {
+            shortage.pause(error)?;
+        }
+        self.readers.set(Err(cause));
+        self.index.close();
+        self.index = loop {
+            match self.open_index() {
+                Ok(index) => break index,
+                Err(error) => {
+                    self.readers.set(Err(error.clone()));
+                    shortage.pause(error)?;
+                }
+            }
+        };
+        self.readers.set(self.index.database().cloned());
+        self.flushes.repeat();
+        info!("opened the index again after a shortage");
+        Ok(())
+    }
+
+    fn open_index(&self) -> Result<Index, StoreError> {
+        let (rocks, files) = (self.data_dir.rocks_path(), Arc::clone(&self.files));
+        let mut survey = Survey::take(&self.data_dir, &rocks, files, &self.options)?;
+        // A write that has failed may have left a whole frame behind the end of the log.
+        let end = self.log.position();
+        survey.replay.frames.retain(|frame| frame.end() <= end);
+        survey.open_index(&self.data_dir, &self.options)
     }
 
     /// Writes `group` and notifies its writers. Also syncs earlier unsynced writes and flushes the index when that is due.
@@ -190,7 +256,9 @@ impl Committer {
                     let copied = self.copy(entries);
                     let failure = copied.clone().err();
                     done(copied);
-                    if let Some(failure) = failure.filter(|error| !error.is_retryable()) {
+                    let is_final =
+                        |error: &StoreError| !error.is_retryable() || self.queue.is_closed();
+                    if let Some(failure) = failure.filter(is_final) {
                         return Err(failure);
                     }
                 }
@@ -241,7 +309,8 @@ impl Committer {
         failpoints::pass(failpoints::COMMIT_BEFORE_WRITE)?;
         // If measuring fails, the write itself shows whether the disk works.
         while matches!(self.reserve.measure(), Ok(Reserve::Low)) {
-            if !self.files.delete_spare(Reserve::Low)? {
+            // If a deletion fails, the next release reports it.
+            if !self.files.delete_spare(Reserve::Low).unwrap_or(false) {
                 refuse_puts(group, &self.reserve.storage_low_error());
                 break;
             }
@@ -273,41 +342,40 @@ impl Committer {
 
     /// Updates the index. The log has the frame, so it cannot be refused any more.
     fn apply(&mut self, frame: &Frame) -> Result<(), StoreError> {
-        wait_for_space(&self.queue, || {
-            self.index.apply(frame, &OpenSegments::default())
-        })
+        let mut shortage = self.shortage();
+        loop {
+            match self.index.apply(frame, &OpenSegments::default()) {
+                Ok(()) => return Ok(()),
+                // The replay applies the frame.
+                Err(error) if needs_reopening(&error) => {
+                    return self.reopen_index(error, &mut shortage);
+                }
+                Err(error) => shortage.pause(error)?,
+            }
+        }
     }
 
-    /// Returns `None` if the disk is full and every write set was refused.
+    /// Returns `None` if there is a shortage and every write set was refused.
     fn write_log(&mut self, group: &mut Vec<Pending>) -> Result<Option<Frame>, StoreError> {
-        let mut is_waiting = false;
+        let mut shortage = self.shortage();
         while !group.is_empty() {
             let mut frame = FrameBuilder::new();
             for operation in group.iter().flat_map(|pending| pending.set.operations()) {
                 frame.add(operation);
             }
             match self.log.append(frame) {
-                Ok(frame) => {
-                    if is_waiting {
-                        info!("disk has free space again");
-                    }
-                    return Ok(Some(frame));
-                }
-                Err(error) if error.is_retryable() && !self.queue.is_closed() => {
-                    if !std::mem::replace(&mut is_waiting, true) {
-                        warn!(%error, "disk is full, waiting for free space");
-                    }
+                Ok(frame) => return Ok(Some(frame)),
+                Err(error) => {
+                    shortage.pause(error.clone())?;
                     refuse_puts(group, &error);
-                    thread::sleep(FULL_DISK_RETRY_INTERVAL);
                 }
-                Err(error) => return Err(error),
             }
         }
         Ok(None)
     }
 
     fn observe(&self, group: &[Pending], started_at: Instant, durable: bool, is_async: bool) {
-        let (Some(observer), Some(first)) = (&self.observer, group.first()) else {
+        let (Some(observer), Some(first)) = (&self.options.observer, group.first()) else {
             return;
         };
         observer.group_committed(&GroupCommitStats {
@@ -322,28 +390,14 @@ impl Committer {
 }
 
 /// Refuses all requests when the thread ends, even after a panic in a callback, so that no caller waits forever.
-struct RefuseOnExit<'a>(&'a CommitQueue);
+struct RefuseOnExit<'a>(&'a CommitQueue, Arc<Health>);
 
 impl Drop for RefuseOnExit<'_> {
     fn drop(&mut self) {
+        self.1.fail(&StoreError::Closed);
         self.0.close();
         refuse(self.0.drain(), &StoreError::Closed);
         self.0.refuse_requests(&StoreError::Closed);
-    }
-}
-
-/// Repeats `attempt` while the disk is full and the store is open.
-fn wait_for_space<T>(
-    queue: &CommitQueue,
-    mut attempt: impl FnMut() -> Result<T, StoreError>,
-) -> Result<T, StoreError> {
-    loop {
-        match attempt() {
-            Err(error) if error.is_retryable() && !queue.is_closed() => {
-                thread::sleep(FULL_DISK_RETRY_INTERVAL);
-            }
-            result => return result,
-        }
     }
 }
 
@@ -359,6 +413,18 @@ fn refuse_puts(group: &mut Vec<Pending>, error: &StoreError) {
 }
 
 impl Flushes {
+    fn is_pending(&self) -> bool {
+        self.running.is_some() || !self.waiting.is_empty()
+    }
+
+    /// The running flush has failed: its callers wait for the next one.
+    fn repeat(&mut self) {
+        if let Some(failed) = self.running.take() {
+            self.waiting.extend(failed.waiting);
+            self.segment = 0;
+        }
+    }
+
     fn refuse(&mut self, error: &StoreError) {
         let running = self.running.take();
         let running = running.map_or_else(Vec::new, |flush| flush.waiting);

@@ -1,7 +1,7 @@
 //! The data directory: its lock, format and identity.
 //!
 //! ```text
-//! DIR/LOCK     advisory lock, held until the process ends; contains the process id
+//! DIR/LOCK     advisory lock, shared by checks; contains the id of the last process that wrote
 //! DIR/FORMAT   "anabranch data 2\nuid <32 hexadecimal digits>\n", replaced atomically, and only by `migration`
 //! DIR/SYNCED   empty; its modification time is that of the last sync (`fsync_probe`)
 //! DIR/log/     the log
@@ -10,6 +10,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
@@ -18,6 +19,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::fault::io_error;
+use crate::segments::files::has_segments;
 
 /// The format that this release writes. It migrates all earlier ones.
 pub const FORMAT: u32 = 2;
@@ -26,6 +28,14 @@ const MAGIC: &str = "anabranch data ";
 
 pub(crate) const ROCKS: &str = "rocks";
 pub(crate) const LOG: &str = "log";
+
+/// What a process does with a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// Works on a read-only file system.
+    Read,
+    Write,
+}
 
 /// What the file `FORMAT` says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,14 +94,18 @@ pub(crate) struct DataDir {
     path: PathBuf,
     format: Format,
     uid: DataDirUid,
-    lock: File,
+    access: Access,
+    /// `None` for a reader of a directory without the file.
+    lock: Option<File>,
 }
 
 impl DataDir {
     /// Locks `path` for this process, and initializes it if it is new.
     pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
         fs::create_dir_all(path).map_err(|error| io_error("create the data directory", &error))?;
-        let lock = lock(path)?;
+        // Before the lock file is created: a directory that is rejected stays as it is.
+        read_format(path)?;
+        let lock = lock(path, Access::Write)?;
         failpoints::pass(failpoints::OPEN_BEFORE_FORMAT)?;
         let (format, uid) = if let Some(found) = read_format(path)? {
             found
@@ -104,8 +118,48 @@ impl DataDir {
             path: path.to_owned(),
             format,
             uid,
+            access: Access::Write,
             lock,
         })
+    }
+
+    /// Keeps writers out of `path`, and changes nothing in it.
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, StoreError> {
+        let lock = lock(path, Access::Read)?;
+        let (format, uid) = existing_format(path)?;
+        Ok(Self {
+            path: path.to_owned(),
+            format,
+            uid,
+            access: Access::Read,
+            lock,
+        })
+    }
+
+    /// Names this process in the lock file. It is the first change of a start.
+    pub(crate) fn claim(&self) -> Result<(), StoreError> {
+        assert_eq!(self.access, Access::Write, "a check never opens the store");
+        let text = format!("{}\n", std::process::id());
+        let write = |file: &File| {
+            file.write_all_at(text.as_bytes(), 0)?;
+            file.set_len(text.len() as u64)
+        };
+        let written = self.lock.iter().try_for_each(write);
+        written.map_err(|error| io_error("lock the data directory", &error))
+    }
+
+    pub(crate) fn access(&self) -> Access {
+        self.access
+    }
+
+    /// A name for a temporary folder. A server may have no other writable place than its data directory.
+    pub(crate) fn scratch_path(&self) -> PathBuf {
+        match self.access {
+            Access::Read => {
+                std::env::temp_dir().join(format!("anabranch-{}", DataDirUid::random()))
+            }
+            Access::Write => self.path.join("scratch.tmp"),
+        }
     }
 
     /// Creates an empty data directory of the current format with the ID of this one.
@@ -144,7 +198,9 @@ impl DataDir {
 impl Drop for DataDir {
     /// Closing the file is not enough: a child process that was just forked has a copy of it until it executes its program.
     fn drop(&mut self) {
-        let _ = flock(&self.lock, FlockOperation::Unlock);
+        if let Some(lock) = &self.lock {
+            let _ = flock(lock, FlockOperation::Unlock);
+        }
     }
 }
 
@@ -152,30 +208,46 @@ fn rocks_path(path: &Path) -> PathBuf {
     path.join(ROCKS)
 }
 
-fn lock(path: &Path) -> Result<File, StoreError> {
+fn lock(path: &Path, access: Access) -> Result<Option<File>, StoreError> {
     let doing = "lock the data directory";
-    let mut file = File::options()
+    let writes = access == Access::Write;
+    let mut options = File::options();
+    options
         .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .open(path.join("LOCK"))
-        .map_err(|error| io_error(doing, &error))?;
-    if let Err(error) = flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        if error != rustix::io::Errno::WOULDBLOCK {
-            return Err(io_error(doing, &error.into()));
+        .write(writes)
+        .create(writes)
+        .truncate(false);
+    let mut file = match options.open(path.join("LOCK")) {
+        Err(error) if !writes && error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        opened => opened.map_err(|error| io_error(doing, &error))?,
+    };
+    let operation = match access {
+        Access::Read => FlockOperation::NonBlockingLockShared,
+        Access::Write => FlockOperation::NonBlockingLockExclusive,
+    };
+    match flock(&file, operation) {
+        Ok(()) => Ok(Some(file)),
+        Err(rustix::io::Errno::WOULDBLOCK) => {
+            let mut text = String::new();
+            // The process id is optional, and a check does not write its own.
+            if flock(&file, FlockOperation::NonBlockingLockShared).is_err() {
+                let _ = file.read_to_string(&mut text);
+            }
+            Err(StoreError::Locked {
+                path: path.to_owned(),
+                pid: text.trim().parse().ok(),
+            })
         }
-        let mut text = String::new();
-        // The process id is optional.
-        let _ = file.read_to_string(&mut text);
-        return Err(StoreError::Locked {
-            path: path.to_owned(),
-            pid: text.trim().parse().ok(),
-        });
+        Err(error) => Err(io_error(doing, &error.into())),
     }
-    file.set_len(0).map_err(|error| io_error(doing, &error))?;
-    writeln!(file, "{}", std::process::id()).map_err(|error| io_error(doing, &error))?;
-    Ok(file)
+}
+
+/// Fails if the directory is new.
+pub(crate) fn existing_format(path: &Path) -> Result<(Format, DataDirUid), StoreError> {
+    read_format(path)?.ok_or_else(|| StoreError::NotADataDirectory {
+        path: path.to_owned(),
+        detail: "it has no FORMAT file".into(),
+    })
 }
 
 /// `None` if the directory is new.
@@ -189,7 +261,7 @@ pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, S
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             // FORMAT is created before RocksDB's files. If only those exist, the directory is not a data directory, or
             // FORMAT was removed.
-            let orphaned = rocks_path(path).exists();
+            let orphaned = rocks_path(path).exists() || has_segments(&path.join(LOG));
             return if orphaned {
                 Err(invalid("it has data, but no FORMAT file"))
             } else {
@@ -248,7 +320,7 @@ mod tests {
     fn a_copy_of_the_lock_in_a_child_process_does_not_hold_it() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let open = DataDir::open(dir.path()).expect("a new directory");
-        let inherited = open.lock.try_clone().expect("a copy");
+        let inherited = open.lock.as_ref().map(|it| it.try_clone().expect("a copy"));
         drop(open);
         DataDir::open(dir.path()).expect("free");
         drop(inherited);

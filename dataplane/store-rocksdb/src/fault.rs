@@ -5,12 +5,17 @@ use std::io;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{DiskFault, Family, StoreError};
 use rocksdb::{Error, ErrorKind};
+use rustix::io::Errno;
+
+/// The process or the system lacks something other than disk space.
+const EXHAUSTED: [Errno; 3] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM];
 
 /// Converts an `error` of RocksDB. `doing` names the failed operation.
 pub(crate) fn rocks_error(doing: &'static str, family: Family, error: &Error) -> StoreError {
     let detail = error.as_ref();
+    let fault = fault_in(detail);
     match error.kind() {
-        ErrorKind::Corruption => StoreError::Corrupt {
+        ErrorKind::Corruption if fault == DiskFault::Io => StoreError::Corrupt {
             doing,
             family,
             entry: None,
@@ -19,7 +24,7 @@ pub(crate) fn rocks_error(doing: &'static str, family: Family, error: &Error) ->
         ErrorKind::ShutdownInProgress => StoreError::Closed,
         _ => StoreError::Disk {
             doing,
-            fault: fault_in(detail),
+            fault,
             detail: detail.into(),
         },
     }
@@ -66,6 +71,9 @@ pub(crate) fn io_error(doing: &'static str, error: &io::Error) -> StoreError {
     let fault = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => DiskFault::NoSpace,
         io::ErrorKind::ReadOnlyFilesystem => DiskFault::ReadOnly,
+        _ if Errno::from_io_error(error).is_some_and(|it| EXHAUSTED.contains(&it)) => {
+            DiskFault::Exhausted
+        }
         _ => DiskFault::Io,
     };
     StoreError::Disk {
@@ -75,14 +83,84 @@ pub(crate) fn io_error(doing: &'static str, error: &io::Error) -> StoreError {
     }
 }
 
+/// Converts the `error` of a sync. It is never retryable: an earlier write may be lost, and the next sync would not say so
+/// (`fsync(2)`).
+pub(crate) fn sync_error(error: &io::Error) -> StoreError {
+    let is_read_only = error.kind() == io::ErrorKind::ReadOnlyFilesystem;
+    StoreError::Disk {
+        doing: "sync",
+        fault: if is_read_only {
+            DiskFault::ReadOnly
+        } else {
+            DiskFault::Io
+        },
+        detail: error.to_string().into(),
+    }
+}
+
+/// Whether `error` of a write to RocksDB is a shortage after which it must be opened again. It resumes by itself only after
+/// `ENOSPC` (`db/error_handler.cc`).
+pub(crate) fn needs_reopening(error: &StoreError) -> bool {
+    matches!(error, StoreError::Disk { detail, .. } if error.is_retryable() && !names(detail, Errno::NOSPC))
+}
+
 /// Classifies by message text, because RocksDB's Rust binding does not keep the error number.
 fn fault_in(detail: &str) -> DiskFault {
-    let has = |words: &str| detail.contains(words);
-    if has("No space left on device") || has("Disk quota exceeded") || has("NoSpace") {
+    let has = |errno| names(detail, errno);
+    if has(Errno::NOSPC) || has(Errno::DQUOT) {
         DiskFault::NoSpace
-    } else if has("Read-only file system") {
+    } else if EXHAUSTED.into_iter().any(has) {
+        DiskFault::Exhausted
+    } else if has(Errno::ROFS) {
         DiskFault::ReadOnly
     } else {
         DiskFault::Io
+    }
+}
+
+/// Whether `detail` has the text that this system gives to `errno`.
+fn names(detail: &str, errno: Errno) -> bool {
+    let text = io::Error::from(errno).to_string();
+    detail.contains(text.split(" (os error").next().unwrap_or(&text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SHORTAGES: [Errno; 5] = [
+        Errno::MFILE,
+        Errno::NFILE,
+        Errno::NOMEM,
+        Errno::NOSPC,
+        Errno::DQUOT,
+    ];
+
+    #[test]
+    fn a_shortage_is_retryable_unless_a_sync_reports_it() {
+        for errno in SHORTAGES {
+            assert!(io_error("write", &errno.into()).is_retryable(), "{errno}");
+            assert!(!sync_error(&errno.into()).is_retryable(), "{errno}");
+        }
+        assert!(!io_error("write", &Errno::IO.into()).is_retryable());
+    }
+
+    #[test]
+    fn rocksdb_is_opened_again_after_each_shortage_but_a_full_disk() {
+        for errno in SHORTAGES.into_iter().chain([Errno::IO, Errno::ROFS]) {
+            let detail = format!("IO error: While open a file for appending: 000012.sst: {errno}");
+            let error = StoreError::Disk {
+                doing: "flush",
+                fault: fault_in(&detail),
+                detail: detail.into(),
+            };
+            let is_shortage = SHORTAGES.contains(&errno);
+            assert_eq!(error.is_retryable(), is_shortage, "{errno}");
+            assert_eq!(
+                needs_reopening(&error),
+                is_shortage && errno != Errno::NOSPC,
+                "{errno}"
+            );
+        }
     }
 }

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use anabranch_store::StoreError;
 
-use crate::fault::io_error;
+use crate::fault::{io_error, sync_error};
 
 /// Updates the modification time of the file `SYNCED` in the data directory.
 #[derive(Debug)]
@@ -37,6 +37,6 @@ impl FsyncProbe {
         self.file
             .set_modified(now)
             .and_then(|()| self.file.set_modified(now))
-            .map_err(|error| io_error("sync", &error))
+            .map_err(|error| sync_error(&error))
     }
 }

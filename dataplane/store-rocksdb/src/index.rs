@@ -14,6 +14,8 @@
 //! The index has the version of the data directory. A value of another length stops the start. Other keys are kept.
 
 use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use anabranch_store::entry::HEADER_LEN;
 use anabranch_store::{Family, KeyRange, StoreError};
@@ -24,7 +26,7 @@ use crate::open::Database;
 use crate::segments::contents::{Contents, Remains, ShardRanges};
 use crate::segments::files::{OpenSegments, SegmentFiles};
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer, u32_at, u64_at};
-use crate::segments::reader::{damage, read_tail, read_value};
+use crate::segments::reader::{check_present, damage, read_tail, read_value};
 
 const END: &[u8] = b"end";
 const POSITION: &[u8] = b"position";
@@ -32,6 +34,9 @@ const RANGES: &[u8] = b"ranges";
 
 /// The headers of log values of at least this size are also in the index. Smaller values are read whole just as fast.
 const HEADER_COPY_BYTES_MIN: u32 = 8 * 1024;
+
+/// How often closing looks whether the readers are done.
+const READER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 const POINTER_BYTES: usize = 20;
 const POSITION_BYTES: usize = 12;
@@ -45,7 +50,8 @@ pub(crate) struct Deleted {
 
 /// Applies frames to RocksDB, when they are written and after a start.
 pub(crate) struct Index {
-    pub(crate) database: Arc<Database>,
+    /// `None` once it is closed.
+    database: Option<Arc<Database>>,
     pub(crate) contents: Contents,
     /// The end of the last frame.
     end: LogPosition,
@@ -53,41 +59,98 @@ pub(crate) struct Index {
     pub(crate) unflushed_bytes: u64,
 }
 
-impl Index {
-    /// Replays the log. Returns the position and the epoch of its end.
-    pub(crate) fn open(
-        database: Arc<Database>,
+/// What the log has beyond RocksDB's tables.
+pub(crate) struct Replay {
+    /// Up to where RocksDB has everything.
+    pub(crate) flushed: LogPosition,
+    /// As of `flushed`.
+    contents: Contents,
+    /// From `flushed` on.
+    pub(crate) frames: Vec<Frame>,
+    /// Where the log continues.
+    pub(crate) end: LogPosition,
+    /// The epoch of the last frame.
+    pub(crate) epoch: u32,
+}
+
+impl Replay {
+    /// Changes nothing. Without a `database`, the whole log is replayed.
+    pub(crate) fn read(
+        database: Option<&Database>,
         segments: &OpenSegments,
         directory: u128,
-    ) -> Result<(Self, LogPosition, u32), StoreError> {
-        let flushed = position(&database)?;
-        let tail = read_tail(segments, directory, flushed.segment)?;
-        if tail.end < flushed.max(stored_position(&database, END)?) {
+    ) -> Result<Self, StoreError> {
+        let stored =
+            |key| database.map_or(Ok(LogPosition::default()), |it| stored_position(it, key));
+        let flushed = stored(POSITION)?;
+        let known_end = flushed.max(stored(END)?);
+        check_present(segments, flushed.segment, known_end)?;
+        let mut tail = read_tail(segments, directory, flushed.segment)?;
+        if tail.end < known_end {
             return Err(damage(tail.end));
         }
-        let mut index = Self {
-            contents: contents(&database, flushed.segment)?,
-            database,
-            end: flushed,
-            unflushed_bytes: 0,
-        };
-        let is_flushed = |frame: &Frame| frame.placement.position < flushed;
         let count = tail
             .frames
-            .iter()
-            .take_while(|frame| is_flushed(frame))
-            .count();
-        let (before, after) = tail.frames.split_at(count);
-        for frame in before {
-            count_entries(frame, &mut index.contents);
+            .partition_point(|frame| frame.placement.position < flushed);
+        let frames = tail.frames.split_off(count);
+        let mut flushed_contents = Contents::default();
+        if let Some(database) = database {
+            flushed_contents = contents(database, flushed.segment)?;
+            for frame in &tail.frames {
+                count_entries(frame, &mut flushed_contents);
+            }
+            if let Some(ranges) = ranges(database)? {
+                flushed_contents.keep(&ranges);
+            }
         }
-        if let Some(ranges) = ranges(&index.database)? {
-            index.contents.keep(&ranges);
+        Ok(Self {
+            flushed,
+            contents: flushed_contents,
+            frames,
+            end: tail.end,
+            epoch: tail.epoch,
+        })
+    }
+
+    /// Which entries each segment has at the end of the log.
+    pub(crate) fn final_contents(&self) -> Contents {
+        let mut contents = self.contents.clone();
+        for frame in &self.frames {
+            count_entries(frame, &mut contents);
         }
-        for frame in after {
+        contents
+    }
+}
+
+impl Index {
+    /// Replays the log.
+    pub(crate) fn open(
+        database: Database,
+        segments: &OpenSegments,
+        replay: Replay,
+    ) -> Result<Self, StoreError> {
+        let mut index = Self {
+            database: Some(Arc::new(database)),
+            contents: replay.contents,
+            end: replay.flushed,
+            unflushed_bytes: 0,
+        };
+        for frame in &replay.frames {
             index.apply(frame, segments)?;
         }
-        Ok((index, tail.end, tail.epoch))
+        Ok(index)
+    }
+
+    pub(crate) fn database(&self) -> Result<&Arc<Database>, StoreError> {
+        self.database.as_ref().ok_or(StoreError::Closed)
+    }
+
+    /// Closes RocksDB without a flush, when the reads that have begun are done. No other read may begin.
+    pub(crate) fn close(&mut self) {
+        while let Some(shared) = self.database.take() {
+            self.database = Arc::try_unwrap(shared).err();
+            thread::sleep(READER_POLL_INTERVAL);
+        }
     }
 
     /// Puts what `frame` changes into memory. Its values are read from `segments` if the frame does not have them.
@@ -98,7 +161,7 @@ impl Index {
     ) -> Result<(), StoreError> {
         let batch = self.batch(frame, segments)?;
         let bytes = batch.size_in_bytes() as u64;
-        self.database.write(batch)?;
+        self.database()?.write(batch)?;
         self.end = frame.end();
         self.unflushed_bytes += bytes;
         count_entries(frame, &mut self.contents);
@@ -111,19 +174,14 @@ impl Index {
             let runs = self.contents.encode(self.end.segment);
             batch.put(self.end.segment.to_be_bytes(), runs);
         }
-        add_operations(&mut batch, &self.database, frame, segments, &Family::ALL)?;
+        add_operations(&mut batch, self.database()?, frame, segments, &Family::ALL)?;
         batch.put(END, encode_position(frame.end()));
         Ok(batch)
     }
 
     /// Where the log entry under `key` is.
     pub(crate) fn position_of(&self, key: &[u8]) -> Result<Option<LogPosition>, StoreError> {
-        let Some(stored) = self.database.get(Family::Log, key)? else {
-            return Ok(None);
-        };
-        let pointer = decode_pointer(&stored);
-        let (pointer, _) = pointer.ok_or_else(|| unknown("the pointer to a log entry", &stored))?;
-        Ok(Some(pointer.position))
+        Ok(pointer_of(self.database()?, key)?.map(|pointer| pointer.position))
     }
 
     fn unused(&self, segments: &OpenSegments) -> impl Iterator<Item = u64> {
@@ -150,8 +208,8 @@ impl Index {
             self.contents.forget(*number);
             batch.delete(number.to_be_bytes());
         }
-        self.database.write(batch)?;
-        self.database.start_flush()?;
+        self.database()?.write(batch)?;
+        self.database()?.start_flush()?;
         self.unflushed_bytes = 0;
         let sparse = if with_sparse {
             self.contents.sparse(self.end.segment)
@@ -163,8 +221,8 @@ impl Index {
 
     /// Writes everything in memory to tables, so that the next start has no log to replay.
     pub(crate) fn flush(&self) -> Result<(), StoreError> {
-        self.database.write(self.checkpoint())?;
-        self.database.flush()
+        self.database()?.write(self.checkpoint())?;
+        self.database()?.flush()
     }
 
     /// What a start needs to replay the log from here on.
@@ -287,6 +345,19 @@ pub(crate) fn decode_pointer(stored: &[u8]) -> Option<(ValuePointer, &[u8])> {
         checksum: u32_at(pointer, 16),
     };
     Some((pointer, header))
+}
+
+/// Where the log entry under `key` is.
+pub(crate) fn pointer_of(
+    database: &Database,
+    key: &[u8],
+) -> Result<Option<ValuePointer>, StoreError> {
+    let Some(stored) = database.get(Family::Log, key)? else {
+        return Ok(None);
+    };
+    let pointer = decode_pointer(&stored);
+    let (pointer, _) = pointer.ok_or_else(|| unknown("the pointer to a log entry", &stored))?;
+    Ok(Some(pointer))
 }
 
 /// Up to where RocksDB has everything.

@@ -2,61 +2,69 @@
 //!
 //! Small values are only in RocksDB. If one of their tables is damaged too, only another replica has them.
 
-use std::path::Path;
-
 use anabranch_store::{Family, StoreError};
 use rocksdb::WriteBatch;
-use tracing::{info, warn};
+use tracing::info;
 
 use crate::data_dir::DataDir;
 use crate::index::{add_operations, count_entries, position, ranges};
 use crate::open::Database;
 use crate::options::RocksOptions;
 use crate::segments::contents::Contents;
-use crate::segments::files::SegmentFiles;
+use crate::segments::files::OpenSegments;
+use crate::segments::frame::Frame;
 use crate::segments::reader::visit_frames;
 use crate::tuning::INDEX_BYTES_MAX;
 
-/// Opens the database in `data_dir`. Builds its index again if that is damaged.
-pub(crate) fn open(data_dir: &DataDir, options: &RocksOptions) -> Result<Database, StoreError> {
-    let path = data_dir.rocks_path();
-    if !Database::is_marked(&path) {
-        match Database::open(&path, options) {
-            Err(error @ StoreError::Corrupt { .. }) => {
-                warn!(%error, "the index of the log is damaged");
-                Database::mark(&path)?;
-            }
-            opened => return opened,
-        }
+/// Fails if [`rebuild`] would. Changes nothing.
+pub(crate) fn check(
+    database: &Database,
+    segments: &OpenSegments,
+    directory: u128,
+    options: &RocksOptions,
+) -> Result<(), StoreError> {
+    let mut contents = Contents::default();
+    let mut count = |frame: &Frame| {
+        count_entries(frame, &mut contents);
+        options.check_cancelled()
+    };
+    visit_frames(segments, directory, position(database)?, &mut count)?;
+    match ranges(database)?.and_then(|ranges| contents.missing(&ranges)) {
+        None => Ok(()),
+        entry => Err(StoreError::Corrupt {
+            doing: "build the index again",
+            family: Family::Log,
+            entry,
+            detail: "no segment has this entry".into(),
+        }),
     }
-    rebuild(data_dir, options, &path)
 }
 
-fn rebuild(
+/// Opens the database in `data_dir` with a new index. Call [`check`] first: the old index is removed.
+pub(crate) fn rebuild(
     data_dir: &DataDir,
+    segments: &OpenSegments,
     options: &RocksOptions,
-    path: &Path,
 ) -> Result<Database, StoreError> {
     info!("building the index of the log again from its segments");
-    let database = Database::open_without_index(path, options)?;
-    let files = SegmentFiles::open(&data_dir.log_path(), options.segment_bytes)?;
-    let segments = files.segments();
-    let mut contents = Contents::default();
+    let path = data_dir.rocks_path();
+    // After a crash, the next start begins again.
+    Database::mark(&path)?;
+    let database = Database::open_without_index(&path, options)?;
     let mut unflushed_bytes = 0;
-    let mut add = |frame: &_| {
+    let mut add = |frame: &Frame| {
         let mut batch = WriteBatch::default();
-        add_operations(&mut batch, &database, frame, &segments, &[Family::Log])?;
-        count_entries(frame, &mut contents);
+        add_operations(&mut batch, &database, frame, segments, &[Family::Log])?;
         unflushed_bytes += batch.size_in_bytes() as u64;
         database.write(batch)?;
         if unflushed_bytes >= INDEX_BYTES_MAX {
             unflushed_bytes = 0;
             database.flush()?;
         }
-        Ok(())
+        options.check_cancelled()
     };
     let directory = data_dir.uid().to_bits();
-    visit_frames(&segments, directory, position(&database)?, &mut add)?;
+    visit_frames(segments, directory, position(&database)?, &mut add)?;
     if let Some(ranges) = ranges(&database)? {
         // Released segments had some of the deletions.
         let mut batch = WriteBatch::default();
@@ -64,16 +72,8 @@ fn rebuild(
             batch.delete_range_cf(database.family(Family::Log), others.start(), others.end());
         }
         database.write(batch)?;
-        if let Some(entry) = contents.missing(&ranges) {
-            return Err(StoreError::Corrupt {
-                doing: "build the index again",
-                family: Family::Log,
-                entry: Some(entry),
-                detail: "no segment has this entry".into(),
-            });
-        }
     }
     database.flush()?;
-    Database::unmark(path)?;
+    Database::unmark(&path)?;
     Ok(database)
 }

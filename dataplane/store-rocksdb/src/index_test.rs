@@ -9,6 +9,7 @@ use anabranch_store::keys::LogKey;
 
 use super::*;
 use crate::RocksOptions;
+use crate::data_dir::Access;
 use crate::segments::frame::{FrameBuilder, HEADER_BYTES};
 use crate::segments::golden_file::unchanged;
 use crate::segments::writer::LogWriter;
@@ -28,14 +29,25 @@ impl Started {
     }
 
     fn open(dir: &Path) -> Result<Self, StoreError> {
-        let database = Arc::new(Database::open(
-            &dir.join("rocks"),
-            &RocksOptions::default(),
+        let options = RocksOptions {
+            segment_bytes: 16 << 10,
+            ..RocksOptions::default()
+        };
+        let database = Database::open(&dir.join("rocks"), &options)?;
+        let files = Arc::new(SegmentFiles::open(
+            &dir.join("log"),
+            &options,
+            Access::Write,
         )?);
-        let files = Arc::new(SegmentFiles::open(&dir.join("log"), 16 << 10)?);
-        let (index, end, epoch) = Index::open(database, &files.segments(), DIRECTORY)?;
+        let replay = Replay::read(Some(&database), &files.segments(), DIRECTORY)?;
+        let (end, epoch) = (replay.end, replay.epoch);
+        let index = Index::open(database, &files.segments(), replay)?;
         let log = LogWriter::start(Arc::clone(&files), DIRECTORY, end, epoch + 1)?;
         Ok(Self { files, index, log })
+    }
+
+    fn database(&self) -> &Database {
+        self.index.database().expect("open")
     }
 
     /// Writes without a sync.
@@ -72,7 +84,7 @@ fn no_segment_with_entries_is_released_after_a_flush_by_rocksdb() {
     for index in 1..4 {
         store.append(index, 10_000);
     }
-    store.index.database.flush().expect("flushed");
+    store.database().flush().expect("flushed");
     drop(store);
     let store = Started::new(dir.path());
     assert!((0..4).all(|index| store.has(index)));
@@ -167,15 +179,15 @@ fn flushed(dir: &Path) -> Started {
 fn put_and_flush(store: &Started, key: &[u8], value: &[u8]) {
     let mut batch = WriteBatch::default();
     batch.put(key, value);
-    store.index.database.write(batch).expect("written");
-    store.index.database.flush().expect("flushed");
+    store.database().write(batch).expect("written");
+    store.database().flush().expect("flushed");
 }
 
 #[test]
 fn the_index_has_its_golden_bytes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let store = flushed(dir.path());
-    let database = &store.index.database;
+    let database = store.database();
     for (name, key) in [
         ("index-end", &b"end"[..]),
         ("index-position", b"position"),
@@ -233,10 +245,6 @@ fn an_unknown_key_of_the_index_is_kept() {
     put_and_flush(&flushed(dir.path()), b"archived", b"1");
     let store = Started::new(dir.path());
     store.index.flush().expect("flushed");
-    let kept = store
-        .index
-        .database
-        .get_default(b"archived")
-        .expect("readable");
+    let kept = store.database().get_default(b"archived").expect("readable");
     assert_eq!(kept.as_deref(), Some(&b"1"[..]));
 }

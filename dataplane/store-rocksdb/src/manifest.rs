@@ -1,7 +1,8 @@
-//! Removes the end of RocksDB's manifest that was not synced before a power loss. RocksDB refuses to open a database with it.
+//! Finds the end of RocksDB's manifest that was not synced before a power loss. RocksDB refuses to open a database with it.
 //!
-//! Nothing is lost: the log has what the incomplete flush would have written. After damage to an earlier part, the log may not
-//! have it any more. The start then fails with [`StoreError::Corrupt`].
+//! Nothing is lost without it: the log has what the incomplete flush would have written. Damage to an earlier part looks the same,
+//! but the log may not have the rest any more, and RocksDB deletes the tables that a manifest does not name. So the end is cut
+//! only after an inspection has read the directory without it.
 //!
 //! ```text
 //! file     blocks of 32 KiB, with padding of less than 7 bytes at the end
@@ -12,7 +13,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anabranch_store::StoreError;
 use tracing::warn;
@@ -22,24 +23,99 @@ use crate::fault::io_error;
 pub(crate) const BLOCK_BYTES: usize = 32 * 1024;
 pub(crate) const HEADER_BYTES: usize = 7;
 
-/// Cuts the manifest in RocksDB's directory `path` before its first invalid record. The directory may not exist yet.
-pub(crate) fn cut_torn_end(path: &Path) -> Result<(), StoreError> {
-    let fail = |error: io::Error| io_error("repair the manifest", &error);
-    let Ok(current) = fs::read_to_string(path.join("CURRENT")) else {
-        // A new database, or damage that RocksDB reports.
-        return Ok(());
-    };
-    let path = path.join(current.trim_end());
-    let manifest = fs::read(&path).map_err(fail)?;
-    let valid = valid_bytes(&manifest);
-    if valid < manifest.len() {
-        let bytes = manifest.len() - valid;
-        warn!(file = %path.display(), bytes, "removed an incomplete change from the end of a manifest");
-        let file = File::options().write(true).open(&path).map_err(fail)?;
-        let cut = file.set_len(valid as u64).and_then(|()| file.sync_all());
-        cut.map_err(fail)?;
+/// The file that names the tables of RocksDB.
+#[derive(Clone, Debug)]
+pub(crate) struct Manifest {
+    pub(crate) path: PathBuf,
+    /// Where its first invalid record starts.
+    pub(crate) invalid_at: Option<u64>,
+}
+
+impl Manifest {
+    /// Reads the manifest in RocksDB's directory `rocks`. `None` if there is no database yet.
+    pub(crate) fn read(rocks: &Path) -> Result<Option<Self>, StoreError> {
+        let fail = |error: io::Error| io_error("read the manifest", &error);
+        let current = rocks.join("CURRENT");
+        let name = match fs::read(&current) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                // RocksDB would create a new database, and delete the tables.
+                let is_new = tables(rocks)?.is_empty();
+                return if is_new {
+                    Ok(None)
+                } else {
+                    Err(needs_repair(current, "is missing"))
+                };
+            }
+            read => read.map_err(fail)?,
+        };
+        let is_name = |name: &&str| {
+            let number = name.strip_prefix("MANIFEST-");
+            number.is_some_and(|number| number.parse::<u64>().is_ok())
+        };
+        let name = str::from_utf8(&name)
+            .ok()
+            .and_then(|it| it.strip_suffix('\n'));
+        let Some(name) = name.filter(is_name) else {
+            return Err(needs_repair(current, "does not name a manifest"));
+        };
+        let path = rocks.join(name);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(needs_repair(path, "is missing, although CURRENT names it"));
+            }
+            read => read.map_err(fail)?,
+        };
+        let valid = valid_bytes(&bytes);
+        let invalid_at = (valid < bytes.len()).then_some(valid as u64);
+        Ok(Some(Self { path, invalid_at }))
     }
-    Ok(())
+
+    /// Cuts the manifest before its first invalid record.
+    pub(crate) fn cut(&self) -> Result<(), StoreError> {
+        let Some(at) = self.invalid_at else {
+            return Ok(());
+        };
+        warn!(file = %self.path.display(), at, "removing an incomplete change from the end of a manifest");
+        let file = File::options().write(true).open(&self.path);
+        let cut = file.and_then(|file| file.set_len(at).and_then(|()| file.sync_all()));
+        cut.map_err(|error| io_error("repair the manifest", &error))
+    }
+
+    /// The error for a directory that cannot be read with this manifest, because of `effect`.
+    pub(crate) fn blame(&self, effect: &StoreError) -> StoreError {
+        let fault = match self.invalid_at {
+            Some(at) => format!("is damaged at byte {at}"),
+            None => "is incomplete".to_owned(),
+        };
+        let detail = format!(
+            "{fault}, and the store cannot do without the rest of this manifest ({effect})"
+        );
+        needs_repair(self.path.clone(), &detail)
+    }
+}
+
+fn needs_repair(file: PathBuf, fault: &str) -> StoreError {
+    let detail = format!(
+        "{fault}. Put the intact file back, or run `anabranch check --repair`, which builds the manifest again from the tables"
+    );
+    StoreError::NeedsRepair {
+        file,
+        detail: detail.into(),
+    }
+}
+
+/// The table files in the folder `rocks`, oldest first. The folder may not exist.
+pub(crate) fn tables(rocks: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let fail = |error: io::Error| io_error("list the tables", &error);
+    let entries = match fs::read_dir(rocks) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        listed => listed.map_err(fail)?,
+    };
+    let paths: io::Result<Vec<_>> = entries.map(|entry| Ok(entry?.path())).collect();
+    let mut paths = paths.map_err(fail)?;
+    paths.retain(|path| path.extension().is_some_and(|it| it == "sst"));
+    paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
+    Ok(paths)
 }
 
 /// Where the first invalid record starts.

@@ -5,13 +5,15 @@ use std::path::{Path, PathBuf};
 
 use anabranch_store::{Family, StoreError};
 use rocksdb::{
-    ColumnFamily, DB, FlushOptions, IteratorMode, Options, WriteBatch, WriteOptions, properties,
+    ColumnFamily, DB, FlushOptions, IteratorMode, LiveFile, Options, WriteBatch, WriteOptions,
+    properties,
 };
 use tracing::warn;
 
 use crate::fault::{io_error, read_error, rocks_error};
+use crate::manifest::Manifest;
 use crate::options::RocksOptions;
-use crate::{manifest, tuning};
+use crate::tuning;
 
 /// Exists while the index of the log is damaged. The next start builds it again.
 const DAMAGED: &str = "INDEX_DAMAGED";
@@ -20,33 +22,64 @@ const DAMAGED: &str = "INDEX_DAMAGED";
 pub(crate) struct Database {
     db: DB,
     path: PathBuf,
+    is_read_only: bool,
     write: WriteOptions,
     /// Owns memory that the options in use point to.
     _base: Options,
 }
 
 impl Database {
+    /// Deletes the tables that the manifest does not name: inspect the directory first.
     pub(crate) fn open(path: &Path, options: &RocksOptions) -> Result<Self, StoreError> {
-        manifest::cut_torn_end(path)?;
         Self::open_with(path, options, tuning::database(options))
     }
 
-    /// Opens a database with damaged tables, without its index. Fails if other values are damaged too.
+    /// Like [`Database::open`], but removes the index, whose tables may be damaged.
     pub(crate) fn open_without_index(
         path: &Path,
         options: &RocksOptions,
     ) -> Result<Self, StoreError> {
-        manifest::cut_torn_end(path)?;
         let mut base = tuning::database(options);
         base.set_paranoid_checks(false);
         let mut damaged = Self::open_with(path, options, base)?;
-        for family in [Family::Raft, Family::Catalog] {
-            damaged.verify(family)?;
-        }
         let dropped = damaged.db.drop_cf(Family::Log.name());
         dropped.map_err(|error| rocks_error("remove the index", Family::Log, &error))?;
         drop(damaged);
         Self::open(path, options)
+    }
+
+    /// Changes no file, and may lack families. Unless it `checks_tables`, a damaged table is found only when it is read.
+    pub(crate) fn open_read_only(
+        path: &Path,
+        options: &RocksOptions,
+        checks_tables: bool,
+    ) -> Result<Self, StoreError> {
+        let fail = |error: rocksdb::Error| rocks_error("open the database", Family::Log, &error);
+        let mut base = tuning::database(options);
+        base.create_if_missing(false);
+        base.create_missing_column_families(false);
+        base.set_paranoid_checks(checks_tables);
+        let names = DB::list_cf(&base, path).map_err(fail)?;
+        let mut families = tuning::column_families(options);
+        families.retain(|family| names.iter().any(|name| name == family.name()));
+        let db = DB::open_cf_descriptors_read_only(&base, path, families, false);
+        Ok(Self {
+            db: db.map_err(fail)?,
+            path: path.to_owned(),
+            is_read_only: true,
+            write: tuning::write(),
+            _base: base,
+        })
+    }
+
+    pub(crate) fn has(&self, family: Family) -> bool {
+        self.db.cf_handle(family.name()).is_some()
+    }
+
+    /// The tables that the manifest names.
+    pub(crate) fn tables(&self) -> Result<Vec<LiveFile>, StoreError> {
+        let tables = self.db.live_files();
+        tables.map_err(|error| rocks_error("list the tables", Family::Log, &error))
     }
 
     /// Whether the index of the log is known to be damaged.
@@ -80,7 +113,7 @@ impl Database {
                 ..
             }
         );
-        if is_damaged && !Self::is_marked(&self.path) {
+        if is_damaged && !self.is_read_only && !Self::is_marked(&self.path) {
             warn!(%error, "the index of the log is damaged: the next start builds it again");
             if let Err(error) = Self::mark(&self.path) {
                 warn!(%error, "the next start may not notice the damage to the index");
@@ -94,6 +127,9 @@ impl Database {
         options: &RocksOptions,
         mut base: Options,
     ) -> Result<Self, StoreError> {
+        if let Some(manifest) = Manifest::read(path)? {
+            manifest.cut()?;
+        }
         let fail = |error: rocksdb::Error| rocks_error("open the database", Family::Log, &error);
         let whole = base
             .get_options_from_string(tuning::DATABASE_OPTIONS_TEXT)
@@ -103,21 +139,23 @@ impl Database {
         Ok(Self {
             db,
             path: path.to_owned(),
+            is_read_only: false,
             write: tuning::write(),
             _base: base,
         })
     }
 
-    /// Reads all values of a family.
-    fn verify(&self, family: Family) -> Result<(), StoreError> {
+    /// Visits all that RocksDB has in a family.
+    pub(crate) fn scan_all(
+        &self,
+        family: Family,
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StoreError> {
         let column = self.family(family);
         for item in self.db.iterator_cf(column, IteratorMode::Start) {
-            item.map_err(|error| StoreError::Corrupt {
-                doing: "read all values",
-                family,
-                entry: None,
-                detail: error.as_ref().into(),
-            })?;
+            let (key, value) =
+                item.map_err(|error| rocks_error("read all values", family, &error))?;
+            visit(&key, &value);
         }
         Ok(())
     }
@@ -162,6 +200,11 @@ impl Database {
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let written = self.db.write_opt(batch, &self.write);
         written.map_err(|error| rocks_error("write to the index", Family::Log, &error))
+    }
+
+    /// Fails if a flush or a compaction has stopped the database.
+    pub(crate) fn check_writable(&self) -> Result<(), StoreError> {
+        self.write(WriteBatch::default())
     }
 
     fn families(&self) -> Vec<&ColumnFamily> {

@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use anabranch_store::StoreObserver;
+use anabranch_store::{StoreError, StoreObserver};
 
 const MIB: u64 = 1024 * 1024;
 
@@ -47,6 +48,12 @@ pub struct RocksOptions {
     /// Write on the thread that submits, instead of one of the store, and close without a flush. For simulations, in which
     /// the order of events must not depend on the machine.
     pub writes_on_caller: bool,
+    /// Write segments with direct I/O, where the file system has it.
+    pub direct_io: bool,
+    /// Open a directory that has lost segments, because other replicas can replace their entries.
+    pub has_replicas: bool,
+    /// Once set, a migration or a rebuild of the index ends with [`StoreError::Closed`]. The next start continues it.
+    pub is_cancelled: Arc<AtomicBool>,
     /// Receives metrics events.
     pub observer: Option<Arc<dyn StoreObserver>>,
 }
@@ -56,6 +63,14 @@ impl RocksOptions {
     /// segment, and as much for flushes and compactions of the index.
     pub const fn reserve_bytes_min(&self) -> u64 {
         2 * self.segment_bytes as u64
+    }
+
+    pub(crate) fn check_cancelled(&self) -> Result<(), StoreError> {
+        if self.is_cancelled.load(Ordering::Relaxed) {
+            Err(StoreError::Closed)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -71,6 +86,9 @@ impl Default for RocksOptions {
             group_bytes: 4 << 20,
             open_files: 512,
             writes_on_caller: false,
+            direct_io: true,
+            has_replicas: false,
+            is_cancelled: Arc::default(),
             observer: None,
         }
     }
@@ -87,6 +105,8 @@ impl fmt::Debug for RocksOptions {
             .field("group_bytes", &self.group_bytes)
             .field("open_files", &self.open_files)
             .field("writes_on_caller", &self.writes_on_caller)
+            .field("direct_io", &self.direct_io)
+            .field("has_replicas", &self.has_replicas)
             .finish_non_exhaustive()
     }
 }

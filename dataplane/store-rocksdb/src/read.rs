@@ -45,7 +45,7 @@ pub(crate) fn head(
 }
 
 /// Reads a value. `stored` is what RocksDB has under its key.
-fn value(
+pub(crate) fn value(
     segments: &OpenSegments,
     family: Family,
     key: &[u8],
@@ -58,56 +58,6 @@ fn value(
         Some((pointer, _)) => read_value(segments, family, key, pointer),
         None => Err(damaged_value(family, key, "invalid index")),
     }
-}
-
-/// What is in a data directory.
-#[derive(Clone, Debug, Default)]
-pub struct CheckReport {
-    pub log_entries: u64,
-    pub log_bytes: u64,
-    /// Values that are not log entries.
-    pub other_values: u64,
-    /// One error for each damaged log entry.
-    pub damaged: Vec<StoreError>,
-}
-
-/// Reads and verifies everything. Damage to a value that is not a log entry ends the check.
-pub(crate) fn check(database: &Database, files: &SegmentFiles) -> Result<CheckReport, StoreError> {
-    let mut report = CheckReport::default();
-    let (segments, mut cursor) = files.with(|| {
-        let column = database.family(Family::Log);
-        database.db().raw_iterator_cf(column)
-    });
-    cursor.seek_to_first();
-    while let Some((key, stored)) = cursor.item() {
-        match value(&segments, Family::Log, key, stored) {
-            Ok(value) => {
-                report.log_entries += 1;
-                report.log_bytes += value.len() as u64;
-            }
-            Err(error @ StoreError::Corrupt { .. }) => report.damaged.push(error),
-            Err(error) => return Err(error),
-        }
-        cursor.next();
-    }
-    let end = cursor.status();
-    end.map_err(|error| database.read_error("read the index", Family::Log, &[], &error))?;
-    for family in [Family::Raft, Family::Catalog] {
-        let everything = KeyRange::prefix([]);
-        let mut count = |_: &[u8], _| {
-            report.other_values += 1;
-            ControlFlow::Continue(())
-        };
-        scan(
-            database,
-            files,
-            family,
-            &everything,
-            Order::Forward,
-            &mut count,
-        )?;
-    }
-    Ok(report)
 }
 
 pub(crate) fn scan(

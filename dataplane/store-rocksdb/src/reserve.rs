@@ -64,6 +64,12 @@ impl DiskReserve {
         self.reserve_bytes.load(Ordering::Relaxed)
     }
 
+    /// Whether the state of consumers may still be written, as of the last measurement. It leaves `trim_bytes`, or three quarters
+    /// of a smaller reserve, for trims and deletes.
+    pub(crate) fn has_room_for_state(&self, trim_bytes: u64) -> bool {
+        self.free_bytes() >= trim_bytes.min(self.reserve_bytes() / 4 * 3)
+    }
+
     /// The error for refused puts.
     pub(crate) fn storage_low_error(&self) -> StoreError {
         StoreError::StorageLow {

@@ -1,14 +1,15 @@
 //! [`RocksStore`] combines the other modules.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 
 use anabranch_store::{
-    CommitCallback, Family, KeyRange, Order, Reserve, Store, StoreError, StoreObserver, Usage,
-    WriteSet, failpoints,
+    CommitCallback, Family, KeyRange, Order, Reserve, Store, StoreError, StoreObserver, Unwritable,
+    Usage, WriteSet, failpoints,
 };
 use bytes::Bytes;
 
@@ -16,17 +17,17 @@ use crate::commit_thread::{Committer, Flushes};
 use crate::data_dir::{DataDir, DataDirUid};
 use crate::fault::io_error;
 use crate::fsync_probe::FsyncProbe;
-use crate::index::Index;
-use crate::open::Database;
+use crate::health::Health;
+use crate::inspection::{Inspection, Survey};
 use crate::options::RocksOptions;
 use crate::queue::{Answer, Bounds, CommitQueue, Request};
-use crate::read::{self, CheckReport};
+use crate::read;
 use crate::reserve::DiskReserve;
 use crate::segments::contents::Remains;
 use crate::segments::files::SegmentFiles;
 use crate::segments::sparse::{Copied, SparseSegment};
 use crate::segments::writer::LogWriter;
-use crate::{index_rebuild, migration};
+use crate::shared_database::SharedDatabase;
 
 /// Where groups are committed.
 enum CommitsOn {
@@ -37,10 +38,15 @@ enum CommitsOn {
 
 /// An open data directory. Dropping the store writes all queued sets first.
 pub struct RocksStore {
-    database: Arc<Database>,
+    database: Arc<SharedDatabase>,
     files: Arc<SegmentFiles>,
     queue: Arc<CommitQueue>,
     reserve: Arc<DiskReserve>,
+    /// The part of the reserve that the state of consumers leaves free.
+    trim_bytes: u64,
+    health: Arc<Health>,
+    /// Segments whose space a release has failed to return. The index reports each only once.
+    unreleased: Mutex<Vec<Remains>>,
     observer: Option<Arc<dyn StoreObserver>>,
     committer: CommitsOn,
     data_dir: Arc<DataDir>,
@@ -50,23 +56,31 @@ impl RocksStore {
     /// Opens the data directory `dir`, or creates it. The time does not depend on the amount of data, unless the directory
     /// [needs a migration](crate::needs_migration).
     pub fn open(dir: &Path, options: &RocksOptions) -> Result<Self, StoreError> {
-        let data_dir = Arc::new(migration::open(dir, options)?);
+        Inspection::for_writing(dir, options)?.open()
+    }
+
+    /// Opens a directory in which `survey` has found nothing against it.
+    pub(crate) fn start(
+        data_dir: DataDir,
+        survey: Survey,
+        options: &RocksOptions,
+    ) -> Result<Self, StoreError> {
+        let data_dir = Arc::new(data_dir);
+        let dir = data_dir.path();
         let reserve = Arc::new(DiskReserve::new(dir, options.reserve)?);
         failpoints::pass(failpoints::OPEN_BEFORE_ROCKS)?;
-        let database = Arc::new(index_rebuild::open(&data_dir, options)?);
-        let files = Arc::new(SegmentFiles::open(
-            &data_dir.log_path(),
-            options.segment_bytes,
-        )?);
+        let files = Arc::clone(&survey.files);
         let directory = data_dir.uid().to_bits();
-        let (index, end, epoch) = Index::open(Arc::clone(&database), &files.segments(), directory)?;
+        let (end, epoch) = (survey.replay.end, survey.replay.epoch);
+        let index = survey.open_index(&data_dir, options)?;
+        let database = Arc::new(SharedDatabase::new(Arc::clone(index.database()?)));
         failpoints::pass(failpoints::OPEN_AFTER_ROCKS)?;
         let queue = Arc::new(CommitQueue::new(Bounds {
             queue_bytes: options.queue_bytes,
             queue_sets: options.queue_sets,
             group_bytes: options.group_bytes,
         }));
-        let observer = options.observer.clone();
+        let health = Arc::new(Health::default());
         let committer = Committer {
             log: LogWriter::start(Arc::clone(&files), directory, end, epoch + 1)?,
             files: Arc::clone(&files),
@@ -74,10 +88,12 @@ impl RocksStore {
             fsync_probe: FsyncProbe::new(dir)?,
             queue: queue.clone(),
             reserve: reserve.clone(),
-            observer: observer.clone(),
+            health: Arc::clone(&health),
+            readers: Arc::clone(&database),
+            options: options.clone(),
             flushes: Flushes::default(),
             sync_at: None,
-            _data_dir: Arc::clone(&data_dir),
+            data_dir: Arc::clone(&data_dir),
         };
         let committer = if options.writes_on_caller {
             CommitsOn::Caller(Box::new(Mutex::new(committer)))
@@ -91,7 +107,10 @@ impl RocksStore {
             files,
             queue,
             reserve,
-            observer,
+            trim_bytes: options.reserve_bytes_min(),
+            health,
+            unreleased: Mutex::default(),
+            observer: options.observer.clone(),
             committer,
             data_dir,
         })
@@ -99,11 +118,6 @@ impl RocksStore {
 
     pub fn uid(&self) -> DataDirUid {
         self.data_dir.uid()
-    }
-
-    /// Reads and verifies everything.
-    pub fn check(&self) -> Result<CheckReport, StoreError> {
-        read::check(&self.database, &self.files)
     }
 
     pub fn path(&self) -> &Path {
@@ -119,15 +133,35 @@ impl RocksStore {
         }
     }
 
-    /// Releases segments without entries. Returns what is left in those with few.
-    fn flush_index(&self) -> Result<Vec<Remains>, StoreError> {
+    /// Releases segments without entries. Adds what is left in those with few to `sparse`.
+    fn flush_index(&self, sparse: &mut BTreeMap<u64, Remains>) -> Result<(), StoreError> {
         let reserve = self.reserve.last();
         // The flush needs space too.
         while self.files.delete_spare(reserve)? {}
-        let sparse = self.ask(Request::Release)?;
+        sparse.extend(self.ask(Request::Release)?.into_iter().map(by_segment));
         // Not on the commit thread, where all writes would wait.
         while self.files.delete_spare(reserve)? {}
-        Ok(sparse)
+        Ok(())
+    }
+
+    /// Returns the space of the deleted entries in one segment. Adds the segments that the next flush reports to `sparse`.
+    fn shrink(
+        &self,
+        remains: &Remains,
+        sparse: &mut BTreeMap<u64, Remains>,
+    ) -> Result<(), StoreError> {
+        self.files.wait_for_readers(remains.segment);
+        let segment = SparseSegment {
+            segments: &self.files.segments(),
+            directory: self.uid().to_bits(),
+            remains,
+        };
+        if segment.make_holes()? {
+            segment.copy_remains(&mut |entries| self.copy(entries))?;
+            // Before the next copies need space.
+            self.flush_index(sparse)?;
+        }
+        Ok(())
     }
 
     fn copy(&self, entries: Vec<Copied>) -> Result<(), StoreError> {
@@ -152,12 +186,19 @@ impl RocksStore {
         }
     }
 
-    fn family_bytes(&self, column: &rocksdb::ColumnFamily) -> u64 {
-        let database = self.database.db();
-        let bytes = database.property_int_value_cf(column, "rocksdb.total-sst-files-size");
-        // A property that this version of RocksDB does not have counts as zero.
-        bytes.ok().flatten().unwrap_or(0)
+    /// `None` while the database is closed, or if this version of RocksDB does not have the property.
+    fn family_bytes(&self, family: Family) -> Option<u64> {
+        let database = self.database.get_now().ok()?;
+        let column = database.family(family);
+        let bytes = database
+            .db()
+            .property_int_value_cf(column, "rocksdb.total-sst-files-size");
+        bytes.ok()?
     }
+}
+
+fn by_segment(remains: Remains) -> (u64, Remains) {
+    (remains.segment, remains)
 }
 
 impl Store for RocksStore {
@@ -182,12 +223,27 @@ impl Store for RocksStore {
         admitted
     }
 
+    fn admits_state(&self, bytes: usize) -> Result<(), StoreError> {
+        self.reserve.measure()?;
+        if self.reserve.has_room_for_state(self.trim_bytes) {
+            self.queue
+                .admits(bytes)
+                .inspect_err(|_| self.report_refusal())
+        } else {
+            self.admits(bytes)
+        }
+    }
+
+    fn unwritable(&self) -> Option<Unwritable> {
+        self.health.unwritable(self.path(), Instant::now())
+    }
+
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        read::get(&self.database, &self.files, family, key)
+        read::get(&*self.database.get()?, &self.files, family, key)
     }
 
     fn head(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        read::head(&self.database, &self.files, key)
+        read::head(&*self.database.get()?, &self.files, key)
     }
 
     fn scan(
@@ -197,31 +253,30 @@ impl Store for RocksStore {
         order: Order,
         visit: &mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        read::scan(&self.database, &self.files, family, range, order, visit)
+        let database = self.database.get()?;
+        read::scan(&database, &self.files, family, range, order, visit)
     }
 
     fn release(&self) -> Result<(), StoreError> {
-        let mut sparse = VecDeque::from(self.flush_index()?);
-        while let Some(remains) = sparse.pop_front() {
-            self.files.wait_for_readers(remains.segment);
-            let segment = SparseSegment {
-                segments: &self.files.segments(),
-                directory: self.uid().to_bits(),
-                remains: &remains,
-            };
-            if segment.make_holes()? {
-                segment.copy_remains(&mut |entries| self.copy(entries))?;
-                // Before the next copies need space.
-                sparse.extend(self.flush_index()?);
+        let unreleased = || {
+            self.unreleased
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        let mut sparse: BTreeMap<_, _> = unreleased().drain(..).map(by_segment).collect();
+        let mut released = self.flush_index(&mut sparse);
+        while let Some((_, remains)) = sparse.pop_first() {
+            if let Err(error) = self.shrink(&remains, &mut sparse) {
+                unreleased().push(remains);
+                released = released.and(Err(error));
             }
         }
-        Ok(())
+        released
     }
 
     fn usage(&self) -> Result<Usage, StoreError> {
         let reserve = self.reserve.measure()?;
-        let families = Family::ALL.map(|family| self.database.family(family));
-        let index_bytes = families.map(|family| self.family_bytes(family));
+        let index_bytes = Family::ALL.map(|family| self.family_bytes(family).unwrap_or(0));
         Ok(Usage {
             disk_bytes: self.files.disk_bytes() + index_bytes.iter().sum::<u64>(),
             free_bytes: self.reserve.free_bytes(),

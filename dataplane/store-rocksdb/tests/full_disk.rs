@@ -13,7 +13,7 @@ use anabranch_store::keys::LogKey;
 use anabranch_store::{
     DiskFault, Family, GroupCommitStats, Reserve, Store, StoreError, StoreObserver, WriteSet,
 };
-use anabranch_store_rocksdb::{ReserveSize, RocksOptions, RocksStore};
+use anabranch_store_rocksdb::{Inspection, ReserveSize, RocksOptions, RocksStore};
 use tempfile::TempDir;
 
 use crate::support::{append, entry, log_key, write};
@@ -161,6 +161,27 @@ fn puts_below_the_reserve_are_refused_until_a_trim_frees_space() {
 }
 
 #[test]
+fn the_state_of_consumers_uses_a_part_of_the_reserve() {
+    let Some(disk) = Mount::small() else { return };
+    let store = RocksStore::open(&disk.path, &options(24 * MIB)).expect("a new store");
+    let (_, first) = append_until_refused(&store, 0);
+    let mut end = first;
+    while store.admits_state(VALUE_BYTES).is_ok() {
+        let mut set = WriteSet::new();
+        set.put_critical(Family::Log, log_key(1, end), vec![1; VALUE_BYTES]);
+        write(&store, set);
+        end += 1;
+    }
+    assert!(end > first);
+    assert!(store.usage().expect("readable").free_bytes > MIB);
+    assert!(store.unwritable().is_none());
+    trim(&store, end);
+    store
+        .admits(1)
+        .expect("the rest of the reserve was enough for a trim");
+}
+
+#[test]
 fn a_disk_filled_by_other_files_loses_nothing_and_recovers() {
     let Some(disk) = Mount::small() else { return };
     let store = RocksStore::open(&disk.path, &options(0)).expect("a new store");
@@ -290,6 +311,7 @@ fn a_read_only_disk_gives_a_read_only_error() {
         .status()
         .expect("mount");
     assert!(remount.success());
+    Inspection::read_only(&disk.path, &options(0)).expect("a check writes nothing");
     let error = RocksStore::open(&disk.path, &options(0))
         .map(|_| ())
         .expect_err("read-only");

@@ -7,7 +7,7 @@ use anabranch_domain::ShardUid;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, Store, StoreError, WriteSet};
 
-use crate::support::{append, content, copy_dir, open, write};
+use crate::support::{append, checksums, content, copy_dir, open, write};
 
 /// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -25,7 +25,13 @@ fn content_with(
     let copy = tempfile::tempdir().expect("a temporary directory");
     copy_dir(dir, copy.path());
     fs::write(manifest(copy.path()), manifest_bytes).expect("written");
-    content(&open(copy.path())?)
+    let before = checksums(copy.path());
+    let opened = open(copy.path());
+    assert!(
+        opened.is_ok() || checksums(copy.path()) == before,
+        "a refusal changes nothing"
+    );
+    content(&opened?)
 }
 
 #[test]
@@ -91,7 +97,7 @@ fn damage_to_a_manifest_is_refused_if_the_log_does_not_have_the_rest() {
         damaged[at] ^= 1 << (at % 8);
         match content_with(dir.path(), &damaged) {
             Ok(found) => assert!(found == expected, "byte {at}"),
-            Err(StoreError::Corrupt { .. }) => refused += 1,
+            Err(StoreError::NeedsRepair { .. }) => refused += 1,
             Err(error) => panic!("byte {at}: {error}"),
         }
     }

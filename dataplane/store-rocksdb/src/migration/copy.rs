@@ -1,25 +1,39 @@
 //! Copies all values of the old store to the new one, and compares the two. Both formats have the same keys and values.
 
 use std::ops::ControlFlow;
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, failpoints};
+use anabranch_store::{
+    DiskFault, Family, KeyRange, Order, Store, StoreError, WriteSet, failpoints,
+};
 use bytes::Bytes;
 use tracing::info;
 
 use super::BEFORE_BATCH;
 use super::format1::OldStore;
 use crate::fault::damaged_value;
+use crate::options::RocksOptions;
 
 /// A batch is written when it has this size. One is read while the one before is written.
 const BATCH_BYTES: usize = 2 << 20;
 
+/// A batch that takes longer waits for a shortage that does not pass.
+const BATCH_TIME_MAX: Duration = Duration::from_mins(2);
+
+/// How often a wait for a batch looks whether the migration is cancelled.
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Copies what `new` does not have yet. Values are written in key order, so `new` always has the start of each family.
-pub(super) fn copy(old: &OldStore, new: &dyn Store, entries: u64) -> Result<(), StoreError> {
-    let mut batches = Batches::new(new);
+pub(super) fn copy(
+    old: &OldStore,
+    new: &dyn Store,
+    entries: u64,
+    options: &RocksOptions,
+) -> Result<(), StoreError> {
+    let mut batches = Batches::new(new, options);
     let mut progress = Progress::new("copy", entries);
     for family in Family::ALL {
         let copied = last_key(new, family)?;
@@ -34,7 +48,7 @@ pub(super) fn copy(old: &OldStore, new: &dyn Store, entries: u64) -> Result<(), 
         }
     }
     batches.submit()?;
-    batches.wait()?;
+    batches.wait(BATCH_TIME_MAX)?;
     progress.log();
     Ok(())
 }
@@ -50,14 +64,19 @@ fn last_key(store: &dyn Store, family: Family) -> Result<Option<Vec<u8>>, StoreE
 }
 
 /// Fails unless both stores have the same keys and values, byte for byte.
-pub(super) fn verify(old: &OldStore, new: &dyn Store, entries: u64) -> Result<(), StoreError> {
+pub(super) fn verify(
+    old: &OldStore,
+    new: &dyn Store,
+    entries: u64,
+    options: &RocksOptions,
+) -> Result<(), StoreError> {
     let mut progress = Progress::new("verify", entries);
     for family in Family::ALL {
         let differs = |key: &[u8]| damaged_value(family, key, "the copy differs from format 1");
         let mut cursor = old.cursor(family, None);
         let mut failure = None;
         let mut compare = |key: &[u8], value: Bytes| {
-            failure = match cursor.item() {
+            failure = match options.check_cancelled().and_then(|()| cursor.item()) {
                 Ok(item) if item == Some((key, &value[..])) => {
                     cursor.advance();
                     progress.count(family);
@@ -83,14 +102,16 @@ pub(super) fn verify(old: &OldStore, new: &dyn Store, entries: u64) -> Result<()
 /// Writes values in batches.
 struct Batches<'a> {
     store: &'a dyn Store,
+    options: &'a RocksOptions,
     next: WriteSet,
     in_flight: Option<mpsc::Receiver<Result<(), StoreError>>>,
 }
 
 impl<'a> Batches<'a> {
-    fn new(store: &'a dyn Store) -> Self {
+    fn new(store: &'a dyn Store, options: &'a RocksOptions) -> Self {
         Self {
             store,
+            options,
             next: WriteSet::new(),
             in_flight: None,
         }
@@ -107,7 +128,8 @@ impl<'a> Batches<'a> {
 
     fn submit(&mut self) -> Result<(), StoreError> {
         // A batch after a rejected one would leave a gap.
-        self.wait()?;
+        self.wait(BATCH_TIME_MAX)?;
+        self.options.check_cancelled()?;
         failpoints::pass(BEFORE_BATCH)?;
         if !self.next.is_empty() {
             let (sender, receiver) = mpsc::channel();
@@ -118,11 +140,24 @@ impl<'a> Batches<'a> {
         Ok(())
     }
 
-    fn wait(&mut self) -> Result<(), StoreError> {
-        match self.in_flight.take() {
-            Some(written) => written.recv().unwrap_or(Err(StoreError::Closed)),
-            None => Ok(()),
+    fn wait(&mut self, time_max: Duration) -> Result<(), StoreError> {
+        let Some(written) = self.in_flight.take() else {
+            return Ok(());
+        };
+        let deadline = Instant::now() + time_max;
+        while Instant::now() < deadline {
+            match written.recv_timeout(CANCEL_POLL_INTERVAL) {
+                Ok(written) => return written,
+                Err(RecvTimeoutError::Timeout) => self.options.check_cancelled()?,
+                Err(RecvTimeoutError::Disconnected) => return Err(StoreError::Closed),
+            }
         }
+        let timeout = || StoreError::Disk {
+            doing: "migrate from data format 1",
+            fault: DiskFault::Io,
+            detail: format!("the disk has not finished a write in {time_max:?}").into(),
+        };
+        Err(self.store.unwritable().map_or_else(timeout, |it| it.error))
     }
 }
 
@@ -153,8 +188,42 @@ impl Progress {
 
     fn log(&mut self) {
         let (step, entries, total) = (self.step, self.entries, self.total);
-        let percent = (entries * 100).checked_div(total).unwrap_or(100);
+        let percent = (entries * 100)
+            .checked_div(total)
+            .map_or(100, |it| it.min(100));
         info!(step, percent, entries, total, "migration progress");
         self.logged_at = Instant::now();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use anabranch_store::{DiskMode, FaultyStore};
+
+    use super::*;
+
+    #[test]
+    fn the_wait_for_a_batch_ends_at_its_deadline_and_when_it_is_cancelled() {
+        let (disk, options) = (FaultyStore::new(), RocksOptions::default());
+        disk.set(DiskMode::Blocks);
+        let blocked = || {
+            let mut batches = Batches::new(&*disk, &options);
+            batches
+                .put(Family::Raft, b"key", b"value")
+                .expect("in memory");
+            batches.submit().expect("queued");
+            batches
+        };
+        let late = blocked().wait(Duration::from_millis(1));
+        assert!(matches!(late, Err(StoreError::Disk { .. })), "{late:?}");
+        let mut batches = blocked();
+        options.is_cancelled.store(true, Ordering::Relaxed);
+        let cancelled = batches.wait(BATCH_TIME_MAX);
+        assert!(
+            matches!(cancelled, Err(StoreError::Closed)),
+            "{cancelled:?}"
+        );
     }
 }

@@ -21,11 +21,10 @@ use std::path::{Path, PathBuf};
 use anabranch_store::{DiskFault, StoreError, failpoints};
 use tracing::{error, info, warn};
 
-use self::format1::OldStore;
+pub(crate) use self::format1::OldStore;
 use crate::data_dir::{self, DataDir, Format, LOG, ROCKS, sync_directory};
 use crate::fault::io_error;
 use crate::options::{ReserveSize, RocksOptions};
-use crate::read::CheckReport;
 use crate::reserve::DiskReserve;
 use crate::rocks_store::RocksStore;
 
@@ -59,51 +58,57 @@ pub fn needs_migration(dir: &Path) -> bool {
     )
 }
 
-/// Reads and verifies a directory that [needs a migration](needs_migration), and leaves it in its format. The report ends at the
-/// first damage.
-pub fn check_before_migration(dir: &Path) -> Result<CheckReport, StoreError> {
-    let data_dir = DataDir::open(dir)?;
-    if data_dir.format() != Format::One {
-        return Err(StoreError::NotADataDirectory {
-            path: dir.to_owned(),
-            detail: "its migration was interrupted: start the server to complete it".into(),
-        });
+/// Brings `data_dir` from format 1 to the current one. The old files stay until [`remove_old_files`].
+pub(crate) fn migrate(
+    data_dir: &mut DataDir,
+    old: OldStore,
+    options: &RocksOptions,
+) -> Result<(), StoreError> {
+    let staging = data_dir.path().join(STAGING);
+    let staged = stage(data_dir, &old, &staging, options);
+    drop(old);
+    if let Err(cancelled) = options.check_cancelled() {
+        info!("migration stopped: the next start continues it");
+        return Err(cancelled);
     }
-    OldStore::open(&data_dir)?.check()
+    if let Err(failure) = staged {
+        error!(%failure, "migration failed: the data is unchanged, and the previous release still opens it");
+        if let Err(failure) = remove_staging(&staging) {
+            warn!(%failure, "the incomplete copy still uses disk space");
+        }
+        return Err(failure);
+    }
+    failpoints::pass(BEFORE_SWITCH)?;
+    data_dir.set_format(Format::Switching)?;
+    complete(data_dir)
 }
 
-/// Locks the data directory `dir`, and brings it to the current format.
-pub(crate) fn open(dir: &Path, options: &RocksOptions) -> Result<DataDir, StoreError> {
-    let mut data_dir = DataDir::open(dir)?;
-    let staging = dir.join(STAGING);
-    if data_dir.format() == Format::One {
-        if let Err(failure) = stage(&data_dir, &staging, options) {
-            error!(%failure, "migration failed: the data is unchanged, and the previous release still opens it");
-            if let Err(failure) = remove_staging(&staging) {
-                warn!(%failure, "the incomplete copy still uses disk space");
-            }
-            return Err(failure);
-        }
-        failpoints::pass(BEFORE_SWITCH)?;
-        data_dir.set_format(Format::Switching)?;
-    }
-    if data_dir.format() == Format::Switching {
-        switch(dir, &staging)?;
-        failpoints::pass(BEFORE_FORMAT)?;
-        data_dir.set_format(Format::Current)?;
-    }
+/// Continues a migration whose copy is verified.
+pub(crate) fn complete(data_dir: &mut DataDir) -> Result<(), StoreError> {
+    switch(data_dir.path(), &data_dir.path().join(STAGING))?;
+    failpoints::pass(BEFORE_FORMAT)?;
+    data_dir.set_format(Format::Current)
+}
+
+/// Removes what a complete migration has left.
+pub(crate) fn remove_old_files(data_dir: &DataDir) -> Result<(), StoreError> {
+    let staging = data_dir.path().join(STAGING);
     if staging.exists() {
         failpoints::pass(BEFORE_REMOVAL)?;
         remove_staging(&staging)?;
         info!("migration complete");
     }
-    Ok(data_dir)
+    Ok(())
 }
 
 /// Leaves a durable and verified copy of the old store in `staging`.
-fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(), StoreError> {
+fn stage(
+    data_dir: &DataDir,
+    old: &OldStore,
+    staging: &Path,
+    options: &RocksOptions,
+) -> Result<(), StoreError> {
     check_layout(data_dir)?;
-    let old = OldStore::open(data_dir)?;
     let size = old.size()?;
     // If the old release ran after an interrupted migration, the copy is out of date.
     let source = old.version().to_string();
@@ -122,6 +127,7 @@ fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(
     let reserve_bytes = disk.reserve_bytes().min(options.reserve_bytes_min());
     let needed_bytes = copy_bytes_max(size, options) + reserve_bytes;
     check_space(needed_bytes, disk.free_bytes() + file_bytes(staging))?;
+    data_dir.claim()?;
     if !resumes {
         data_dir.create_twin(staging)?;
         failpoints::pass(BEFORE_SOURCE)?;
@@ -133,10 +139,20 @@ fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(
         observer: None,
         ..options.clone()
     };
-    copy::copy(&old, &RocksStore::open(staging, &options)?, size.entries)?;
+    copy::copy(
+        old,
+        &RocksStore::open(staging, &options)?,
+        size.entries,
+        &options,
+    )?;
     failpoints::pass(BEFORE_VERIFY)?;
     // Opened again, so that the comparison reads what the next start finds.
-    copy::verify(&old, &RocksStore::open(staging, &options)?, size.entries)?;
+    copy::verify(
+        old,
+        &RocksStore::open(staging, &options)?,
+        size.entries,
+        &options,
+    )?;
     sync_directory(staging)?;
     sync_directory(data_dir.path())
 }

@@ -53,7 +53,7 @@ impl Run {
 }
 
 /// The entries that are not deleted.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Contents {
     /// In the order of their entries. No two have the same entry.
     runs: BTreeMap<u128, Vec<Run>>,
@@ -170,15 +170,20 @@ impl Contents {
         for (shard, runs) in self.runs.range_mut(start.0..=end.0) {
             let first = if *shard == start.0 { start.1 } else { 0 };
             let end = if *shard == end.0 { end.1 } else { u64::MAX };
-            let parts = runs.iter().flat_map(|run| run.without(first, end));
+            // A shard has a run in each of thousands of segments, and a copy deletes one entry at a time.
+            let from = runs.partition_point(|run| run.last < first);
+            let to = runs.partition_point(|run| run.first < end).max(from);
+            let parts = runs[from..to]
+                .iter()
+                .flat_map(|run| run.without(first, end));
             let left: Vec<Run> = parts.flatten().collect();
-            for (runs, sign) in [(&*runs, -1), (&left, 1)] {
+            for (runs, sign) in [(&runs[from..to], -1), (&left[..], 1)] {
                 for run in runs {
                     let live = self.live_bytes.entry(run.segment).or_default();
                     *live = live.saturating_add_signed(sign * run.bytes.cast_signed());
                 }
             }
-            *runs = left;
+            runs.splice(from..to, left);
         }
     }
 
@@ -187,6 +192,22 @@ impl Contents {
         self.live_bytes
             .get(&segment)
             .is_some_and(|bytes| *bytes > 0)
+    }
+
+    /// The segment that has the entry under `key`.
+    pub(crate) fn segment_of(&self, key: &[u8]) -> Option<u64> {
+        let (shard, index) = place(key);
+        let runs = self.runs.get(&shard)?;
+        let run = runs.get(runs.partition_point(|run| run.last < index))?;
+        (run.first <= index).then_some(run.segment)
+    }
+
+    /// The segment and the last key of each run.
+    pub(crate) fn run_ends(&self) -> impl Iterator<Item = (u64, [u8; LogKey::LEN])> {
+        self.runs.iter().flat_map(|(shard, runs)| {
+            runs.iter()
+                .map(move |run| (run.segment, key(*shard, run.last)))
+        })
     }
 
     /// Forgets a segment that has no entries.
@@ -345,6 +366,24 @@ mod tests {
         assert_eq!(used(&contents), [2]);
         contents.delete_range(&KeyRange::prefix([]));
         assert!(used(&contents).is_empty());
+    }
+
+    #[test]
+    fn copied_entries_leave_all_others_in_their_segments() {
+        let mut contents = Contents::default();
+        let mut expected: Vec<_> = (0..40).map(|index| index / 10).collect();
+        for (index, segment) in (0..).zip(&expected) {
+            contents.add(*segment, &key(1, index), 100);
+        }
+        for index in [15_u8, 0, 39, 20, 19].into_iter().chain(10..19) {
+            contents.add(4, &key(1, index.into()), 100);
+            expected[usize::from(index)] = 4;
+            let found: Vec<_> = (0..41)
+                .filter_map(|it| contents.segment_of(&key(1, it)))
+                .collect();
+            assert_eq!(found, expected, "after entry {index}");
+        }
+        assert_eq!(used(&contents), [0, 2, 3, 4]);
     }
 
     #[test]

@@ -5,9 +5,11 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::sync::Once;
 
 use memmap2::MmapMut;
 use rustix::fs::{OFlags, fcntl_setfl};
+use tracing::warn;
 
 /// A multiple of the block size of common disks and file systems.
 const BLOCK_BYTES: usize = 4 << 10;
@@ -36,8 +38,9 @@ pub(crate) struct DirectWriter {
 }
 
 impl DirectWriter {
-    /// Writes to `file` from `offset` on. `reader` is the same file, opened for reads.
-    pub(crate) fn new(file: File, reader: &File, offset: u32) -> io::Result<Self> {
+    /// Writes to `file` from `offset` on. `reader` is the same file, opened for reads. Without `direct_io`, writes go
+    /// through the page cache.
+    pub(crate) fn new(file: File, reader: &File, offset: u32, direct_io: bool) -> io::Result<Self> {
         let memory = MmapMut::map_anon(2 * BUFFER_BYTES)?;
         // Writes without huge pages are only slower.
         #[cfg(target_os = "linux")]
@@ -45,7 +48,9 @@ impl DirectWriter {
         let (start, used) = block_of(offset);
         let mut block = vec![0; BLOCK_BYTES];
         reader.read_exact_at(&mut block[..used], start)?;
-        use_direct_io(&file);
+        if direct_io {
+            use_direct_io(&file);
+        }
         Ok(Self {
             file_bytes: file.metadata()?.len(),
             file,
@@ -98,7 +103,9 @@ impl DirectWriter {
 /// Some file systems do not have direct I/O. Writes then go through the page cache.
 #[cfg(target_os = "linux")]
 fn use_direct_io(file: &File) {
-    let _ = fcntl_setfl(file, OFlags::DIRECT);
+    if let Err(error) = fcntl_setfl(file, OFlags::DIRECT) {
+        log_fallback(&error.into());
+    }
 }
 
 /// Writes go through the page cache.
@@ -109,11 +116,20 @@ fn write_blocks(file: &File, blocks: &[u8], start: u64) -> io::Result<()> {
     match file.write_all_at(blocks, start) {
         // The disk has larger blocks.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+            log_fallback(&error);
             fcntl_setfl(file, OFlags::empty())?;
             file.write_all_at(blocks, start)
         }
         written => written,
     }
+}
+
+/// Once, because each segment would say the same.
+fn log_fallback(error: &io::Error) {
+    static LOGGED: Once = Once::new();
+    LOGGED.call_once(
+        || warn!(%error, "no direct I/O on this disk: writes go through the page cache"),
+    );
 }
 
 /// Where the block of `offset` starts, and how much of it is before `offset`.
@@ -139,7 +155,7 @@ mod tests {
         let mut random = StdRng::seed_from_u64(1);
         let file = open("one");
         file.set_len(8 << 20).expect("a size");
-        let mut writer = DirectWriter::new(open("one"), &file, 0).expect("a writer");
+        let mut writer = DirectWriter::new(open("one"), &file, 0, true).expect("a writer");
         let mut expected = Vec::new();
         for len_max in [10, 9_000, 10, 100_000, 3 << 20, 5_000, 10] {
             for _ in 0..3 {
@@ -151,14 +167,15 @@ mod tests {
                 expected.extend_from_slice(&piece);
             }
             let offset = u32::try_from(expected.len()).expect("short");
-            writer = DirectWriter::new(open("one"), &file, offset).expect("a writer");
+            writer =
+                DirectWriter::new(open("one"), &file, offset, random.random()).expect("a writer");
         }
         let written = std::fs::read(directory.path().join("one")).expect("readable");
         assert!(written.starts_with(&expected));
         assert!(written[expected.len()..].iter().all(|byte| *byte == 0));
 
         open("two").set_len(5_000).expect("a size");
-        let mut writer = DirectWriter::new(open("two"), &open("two"), 0).expect("a writer");
+        let mut writer = DirectWriter::new(open("two"), &open("two"), 0, true).expect("a writer");
         writer
             .write(0, [&b"start"[..]].into_iter())
             .expect("written");

@@ -16,7 +16,9 @@ use bytes::{Bytes, BytesMut};
 use super::direct_writer::DirectWriter;
 use super::frame::LogPosition;
 use super::platform::{allocate, allow_many_files, read_ahead};
-use crate::fault::io_error;
+use crate::data_dir::{Access, sync_directory};
+use crate::fault::{io_error, sync_error};
+use crate::options::RocksOptions;
 
 /// Files that are kept to be written over, beside a sixteenth of those in use. Others are deleted.
 const SPARE_MIN: usize = 4;
@@ -53,6 +55,7 @@ pub(crate) type OpenSegments = Arc<BTreeMap<u64, Arc<Segment>>>;
 pub(crate) struct SegmentFiles {
     directory: PathBuf,
     segment_bytes: u32,
+    direct_io: bool,
     /// Copied on each change. A reader keeps its copy, and so the files in it.
     open: RwLock<OpenSegments>,
     released: Mutex<Released>,
@@ -67,24 +70,35 @@ struct Released {
 }
 
 impl SegmentFiles {
-    pub(crate) fn open(directory: &Path, segment_bytes: u32) -> Result<Self, StoreError> {
+    /// Changes nothing. `directory` may not exist yet.
+    pub(crate) fn open(
+        directory: &Path,
+        options: &RocksOptions,
+        access: Access,
+    ) -> Result<Self, StoreError> {
         let fail = |error: io::Error| io_error("open the log", &error);
-        fs::create_dir_all(directory).map_err(fail)?;
+        let entries = match fs::read_dir(directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            listed => Some(listed.map_err(fail)?),
+        };
         allow_many_files();
         let mut open = BTreeMap::new();
-        for entry in fs::read_dir(directory).map_err(fail)? {
+        for entry in entries.into_iter().flatten() {
             let path = entry.map_err(fail)?.path();
-            let name = path.file_stem().and_then(|name| name.to_str());
-            let Some(number) = name.and_then(|name| name.parse().ok()) else {
+            let Some(number) = number_of(&path) else {
                 continue;
             };
-            let file = File::options().read(true).write(true).open(&path);
+            let file = File::options()
+                .read(true)
+                .write(access == Access::Write)
+                .open(&path);
             let file = file.map_err(fail)?;
             open.insert(number, Arc::new(Segment { number, file }));
         }
         Ok(Self {
             directory: directory.to_owned(),
-            segment_bytes,
+            segment_bytes: options.segment_bytes,
+            direct_io: options.direct_io,
             open: RwLock::new(Arc::new(open)),
             released: Mutex::default(),
         })
@@ -135,19 +149,23 @@ impl SegmentFiles {
     /// Makes the segment `number`. Its name is on stable storage before the first frame is written.
     pub(crate) fn create(&self, number: u64) -> Result<Arc<Segment>, StoreError> {
         let fail = |error: io::Error| io_error("create a segment of the log", &error);
+        if self.segments().is_empty() {
+            fs::create_dir_all(&self.directory).map_err(fail)?;
+            sync_directory(&self.directory.join(".."))?;
+        }
         let path = self.path(number);
         let spare = self.released().spare.pop();
         let is_new = spare.is_none();
         if let Some(spare) = spare {
-            fs::rename(spare, &path).map_err(fail)?;
+            let renamed = fs::rename(&spare, &path);
+            renamed.map_err(|error| fail(self.keep_spare(spare, error)))?;
         }
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(is_new);
         let file = options.open(&path).map_err(fail)?;
         allocate(&file, self.size_of(number)).map_err(fail)?;
-        File::open(&self.directory)
-            .and_then(|directory| directory.sync_all())
-            .map_err(fail)?;
+        let directory = File::open(&self.directory).map_err(fail)?;
+        directory.sync_all().map_err(|error| sync_error(&error))?;
         let segment = Arc::new(Segment { number, file });
         self.change(|open| drop(open.insert(number, Arc::clone(&segment))));
         Ok(segment)
@@ -160,7 +178,8 @@ impl SegmentFiles {
         offset: u32,
     ) -> Result<DirectWriter, StoreError> {
         let file = File::options().write(true).open(self.path(segment.number));
-        let writer = file.and_then(|file| DirectWriter::new(file, &segment.file, offset));
+        let writer =
+            file.and_then(|file| DirectWriter::new(file, &segment.file, offset, self.direct_io));
         writer.map_err(|error| io_error("open a segment of the log", &error))
     }
 
@@ -210,11 +229,33 @@ impl SegmentFiles {
             return Ok(false);
         };
         drop(released);
-        fs::remove_file(path).map_err(|error| io_error("delete a segment of the log", &error))?;
+        let fail = |error: io::Error| io_error("delete a segment of the log", &error);
+        let removed = fs::remove_file(&path);
+        removed.map_err(|error| fail(self.keep_spare(path, error)))?;
         Ok(true)
     }
 
-    fn path(&self, number: u64) -> PathBuf {
+    /// Takes a spare file back after `error`, so that its space is not forgotten.
+    fn keep_spare(&self, path: PathBuf, error: io::Error) -> io::Error {
+        if error.kind() != io::ErrorKind::NotFound {
+            self.released().spare.insert(0, path);
+        }
+        error
+    }
+
+    /// Gives a segment that is missing or too short its full size, with zeros. Open the files again afterwards.
+    pub(crate) fn fill(&self, number: u64) -> Result<(), StoreError> {
+        let mut options = File::options();
+        options.write(true).create(true).truncate(false);
+        let filled = options.open(self.path(number)).and_then(|file| {
+            file.set_len(file.metadata()?.len().max(self.size_of(number).into()))?;
+            file.sync_all()
+        });
+        filled.map_err(|error| io_error("replace a segment of the log", &error))?;
+        sync_directory(&self.directory)
+    }
+
+    pub(crate) fn path(&self, number: u64) -> PathBuf {
         self.directory.join(format!("{number:016}.segment"))
     }
 
@@ -239,4 +280,16 @@ impl SegmentFiles {
         })?;
         segment.read(position.offset, len)
     }
+}
+
+/// `None` if `path` is not the name of a segment.
+fn number_of(path: &Path) -> Option<u64> {
+    let name = path.file_name()?.to_str()?;
+    name.strip_suffix(".segment")?.parse().ok()
+}
+
+/// Whether `directory` exists and has segments.
+pub(crate) fn has_segments(directory: &Path) -> bool {
+    let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.any(|entry| number_of(&entry.path()).is_some())
 }

@@ -8,7 +8,7 @@ pub(crate) mod contents;
 pub(crate) mod direct_writer;
 pub(crate) mod files;
 pub(crate) mod frame;
-mod platform;
+pub(crate) mod platform;
 pub(crate) mod reader;
 pub(crate) mod sparse;
 pub(crate) mod writer;

@@ -4,7 +4,7 @@
 //! cache. `build.rs` checks the same for `RocksDB`.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-pub(super) use system::{allocate, punch_hole, read_ahead};
+pub(crate) use system::{allocate, punch_hole, read_ahead};
 
 /// `OPEN_MAX` of macOS, which rejects a higher limit although its hard limit is infinite.
 const MACOS_OPEN_FILES_MAX: u64 = 10_240;
@@ -25,13 +25,22 @@ mod system {
     use std::fs::File;
     use std::io;
     use std::num::NonZeroU64;
+    use std::sync::Once;
 
     use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
     use rustix::io::Errno;
+    use tracing::warn;
 
     /// Makes sure that writes need no new blocks.
     pub(crate) fn allocate(file: &File, bytes: u32) -> io::Result<()> {
-        if_supported(fallocate(file, FallocateFlags::empty(), 0, bytes.into()))
+        static LOGGED: Once = Once::new();
+        let allocated = fallocate(file, FallocateFlags::empty(), 0, bytes.into());
+        if allocated == Err(Errno::OPNOTSUPP) {
+            LOGGED.call_once(|| {
+                warn!("the file system cannot reserve space: if it fills up, writes may stop until the next start");
+            });
+        }
+        if_supported(allocated)
     }
 
     /// Releases the blocks of a range, which then reads as zeros.

@@ -35,6 +35,25 @@ impl Tail {
     }
 }
 
+/// Fails if a segment from `first` on is missing: before another one, or before the log's `known_end`.
+pub(crate) fn check_present(
+    segments: &OpenSegments,
+    first: u64,
+    known_end: LogPosition,
+) -> Result<(), StoreError> {
+    let written = (known_end > LogPosition::default()).then_some(known_end.segment);
+    let last = segments.keys().next_back().copied().max(written);
+    match last.and_then(|last| (first..=last).find(|it| !segments.contains_key(it))) {
+        None => Ok(()),
+        Some(number) => Err(StoreError::Corrupt {
+            doing: "read the log",
+            family: Family::Log,
+            entry: None,
+            detail: format!("segment {number} is missing").into(),
+        }),
+    }
+}
+
 /// Reads the frames from the start of `segment` on. Fails with [`StoreError::Corrupt`] if acknowledged bytes are damaged, and
 /// with [`StoreError::UnknownFormat`] at a frame of a newer release.
 pub(crate) fn read_tail(

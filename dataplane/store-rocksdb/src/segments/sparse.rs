@@ -4,7 +4,7 @@
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
-use anabranch_store::{Family, StoreError};
+use anabranch_store::{Family, StoreError, failpoints};
 use bytes::Bytes;
 use tracing::debug;
 
@@ -20,6 +20,9 @@ const BLOCK_BYTES: u64 = 4096;
 
 /// Entries are copied in groups of about this size, so that other writes need not wait long.
 const COPY_BYTES: usize = 1 << 20;
+
+/// A fail-point.
+const BEFORE_HOLES: &str = "store-release-before-holes";
 
 /// A log entry that is written again, at the end of the log.
 pub(crate) struct Copied {
@@ -45,6 +48,7 @@ impl SparseSegment<'_> {
         let Some(segment) = self.segments.get(&number) else {
             return Ok(false);
         };
+        failpoints::pass(BEFORE_HOLES)?;
         let mut needed = 0;
         self.visit_frames(&mut |frame| {
             let mut values = Vec::new();

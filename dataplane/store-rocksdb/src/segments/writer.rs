@@ -7,7 +7,7 @@ use anabranch_store::StoreError;
 use super::direct_writer::DirectWriter;
 use super::files::{Segment, SegmentFiles};
 use super::frame::{Frame, FrameBuilder, LogPosition, Placement};
-use crate::fault::io_error;
+use crate::fault::{io_error, sync_error};
 
 #[derive(Debug)]
 pub(crate) struct LogWriter {
@@ -102,7 +102,7 @@ impl LogWriter {
         self.noted < self.written && self.written <= self.synced
     }
 
-    /// Writes that the last frame was synced. On a full disk, this is left to a later frame.
+    /// Writes that the last frame was synced. During a shortage, this is left to a later frame.
     pub(crate) fn note_sync(&mut self) -> Result<(), StoreError> {
         match self.append(FrameBuilder::new()) {
             Err(error) if !error.is_retryable() => return Err(error),
@@ -114,7 +114,7 @@ impl LogWriter {
     /// Waits until everything is on stable storage.
     pub(crate) fn sync(&mut self) -> Result<(), StoreError> {
         let synced = self.segment.file.sync_data();
-        synced.map_err(|error| io_error("sync", &error))?;
+        synced.map_err(|error| sync_error(&error))?;
         self.synced = self.position();
         Ok(())
     }

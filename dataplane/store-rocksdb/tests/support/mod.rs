@@ -3,7 +3,7 @@
 // Each test binary uses only some of them.
 #![allow(dead_code)]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs;
 use std::ops::ControlFlow;
@@ -17,13 +17,32 @@ use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use bytes::Bytes;
 use rocksdb::{DB, Options};
 
-/// Opens a store whose segments are soon full.
-pub(crate) fn open(dir: &Path) -> Result<RocksStore, StoreError> {
-    let options = RocksOptions {
+/// Segments that are soon full.
+pub(crate) fn small_segments() -> RocksOptions {
+    RocksOptions {
         segment_bytes: 64 << 10,
         ..RocksOptions::default()
-    };
-    RocksStore::open(dir, &options)
+    }
+}
+
+pub(crate) fn open(dir: &Path) -> Result<RocksStore, StoreError> {
+    RocksStore::open(dir, &small_segments())
+}
+
+/// The names of everything below `dir`, with the checksums of the files.
+pub(crate) fn checksums(dir: &Path) -> BTreeMap<PathBuf, u32> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(dir).expect("a directory") {
+        let path = entry.expect("readable").path();
+        if path.is_dir() {
+            found.extend(checksums(&path));
+        }
+        found.insert(
+            path.clone(),
+            crc32c::crc32c(&fs::read(path).unwrap_or_default()),
+        );
+    }
+    found
 }
 
 /// Writes `set` and waits for the result.

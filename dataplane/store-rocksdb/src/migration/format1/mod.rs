@@ -1,37 +1,38 @@
 //! Reads a store of data format 1, and changes none of its files.
 //!
 //! Format 1 is a RocksDB with its own write-ahead log, and without compression. Log entries of 512 bytes or more are in blob
-//! files. The column family `heads` only repeats the headers of large entries, so nothing reads it.
+//! files. The column family `heads` repeats the headers of large entries.
 
+mod damage;
 mod wal;
 
-use std::fs::{self, File};
-use std::io::{self, Read};
-use std::os::unix::fs::symlink;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, StoreError};
+use bytes::Bytes;
 use rocksdb::{DB, DBRawIterator, DBRecoveryMode, Options, ReadOptions};
 use tracing::warn;
 
+use self::damage::DamagedEntry;
 use crate::data_dir::DataDir;
 use crate::fault::{damaged_value, io_error, rocks_error};
-use crate::read::CheckReport;
-
-/// In the data directory: see [`RepairedView`].
-const VIEW: &str = "format-1-view";
+use crate::inspection::{SmallValues, VisitEntry};
+use crate::view::View;
 
 /// Table and blob files that are open at the same time.
 const OPEN_FILES: i32 = 256;
 
 /// A read-only store of format 1. Its write-ahead log is in memory, as it was in the old release.
-pub(super) struct OldStore {
+pub(crate) struct OldStore {
     /// `None` if the old release stopped before it had created the database.
     db: Option<DB>,
     wal_bytes: u64,
+    keeps_damage: bool,
     /// After `db`, which has its files open.
-    _view: Option<RepairedView>,
+    _view: Option<View>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +44,7 @@ pub(super) struct Size {
 }
 
 impl OldStore {
-    pub(super) fn open(data_dir: &DataDir) -> Result<Self, StoreError> {
+    pub(crate) fn open(data_dir: &DataDir) -> Result<Self, StoreError> {
         let rocks = data_dir.rocks_path();
         let files = list(&rocks).map_err(|error| io_error("list the files of format 1", &error))?;
         let bytes_of = |extension: &str| -> u64 {
@@ -56,16 +57,34 @@ impl OldStore {
             return Ok(Self {
                 db: None,
                 wal_bytes,
+                keeps_damage: false,
                 _view: None,
             });
         }
-        let view = RepairedView::if_needed(&files, data_dir.path().join(VIEW))?;
-        let db = open_database(view.as_ref().map_or(&rocks, |view| &view.0));
+        // RocksDB must not read an incomplete write.
+        let mut shortened = Vec::new();
+        for file in &files {
+            let complete_bytes = file.complete_bytes()?;
+            if complete_bytes < file.bytes {
+                let bytes = file.bytes - complete_bytes;
+                warn!(file = %file.path.display(), bytes, "ignoring an incomplete write at the end of a file");
+                shortened.push((file.path.clone(), complete_bytes));
+            }
+        }
+        let view = View::if_needed(&rocks, &shortened, data_dir.scratch_path())?;
+        let db = open_database(view.as_ref().map_or(rocks.as_path(), View::path));
         Ok(Self {
             db: Some(db.map_err(|error| rocks_error("open format 1", Family::Log, &error))?),
             wal_bytes,
+            keeps_damage: false,
             _view: view,
         })
+    }
+
+    /// From now on, cursors return what is left of a damaged log entry instead of its error. The log then has no gap, and reads
+    /// of the copy find the damage again.
+    pub(crate) fn keep_damage(&mut self) {
+        self.keeps_damage = true;
     }
 
     /// Increases with every write.
@@ -76,12 +95,10 @@ impl OldStore {
     /// Reads two entries of each shard.
     pub(super) fn size(&self) -> Result<Size, StoreError> {
         let of = |property: &str| -> u64 {
-            let of_family = |family: Family| {
-                let db = self.db.as_ref()?;
-                db.property_int_value_cf(db.cf_handle(family.name())?, property)
-                    .ok()?
-            };
-            Family::ALL.into_iter().filter_map(of_family).sum()
+            Family::ALL
+                .iter()
+                .map(|family| self.property(*family, property))
+                .sum()
         };
         let blob_bytes = of("rocksdb.live-blob-file-size")
             .saturating_sub(of("rocksdb.live-blob-file-garbage-size"));
@@ -91,8 +108,27 @@ impl OldStore {
         })
     }
 
-    /// The number of log entries up to and including the key `end`. The log of a shard has no gaps.
+    /// The number of log entries up to and including the key `end`. An estimate of all of them if the first or the last one
+    /// of a shard is damaged.
     pub(super) fn entries_up_to(&self, end: &[u8]) -> Result<u64, StoreError> {
+        match self.count_entries(end) {
+            Err(StoreError::Corrupt { .. }) => {
+                Ok(self.property(Family::Log, "rocksdb.estimate-num-keys"))
+            }
+            counted => counted,
+        }
+    }
+
+    fn property(&self, family: Family, name: &str) -> u64 {
+        let read = |db: &DB| {
+            db.property_int_value_cf(db.cf_handle(family.name())?, name)
+                .ok()?
+        };
+        self.db.as_ref().and_then(read).unwrap_or(0)
+    }
+
+    /// The log of a shard has no gaps.
+    fn count_entries(&self, end: &[u8]) -> Result<u64, StoreError> {
         let mut entries = 0_u64;
         let mut cursor = self.cursor(Family::Log, None);
         while let Some(first) = cursor.log_key()?.filter(|key| &key.encode()[..] <= end) {
@@ -114,36 +150,49 @@ impl OldStore {
             let column = db.cf_handle(family.name())?;
             Some(db.raw_iterator_cf_opt(column, options))
         });
-        let mut cursor = Cursor { raw, family };
+        let mut cursor = Cursor {
+            old: self,
+            raw,
+            family,
+            passed: Vec::new(),
+            damaged: None,
+        };
         // No key is empty.
         cursor.seek_after(after.unwrap_or_default());
         cursor
     }
 
-    /// Reads everything up to the first damage.
-    pub(super) fn check(&self) -> Result<CheckReport, StoreError> {
-        let mut report = CheckReport::default();
-        for family in Family::ALL {
+    pub(crate) fn small_values(&self) -> Result<SmallValues, StoreError> {
+        let mut values = SmallValues::new();
+        for family in [Family::Raft, Family::Catalog] {
             let mut cursor = self.cursor(family, None);
-            loop {
-                match cursor.item() {
-                    Ok(Some((_, value))) if family == Family::Log => {
-                        report.log_entries += 1;
-                        report.log_bytes += value.len() as u64;
-                    }
-                    Ok(Some(_)) => report.other_values += 1,
-                    Ok(None) => break,
-                    Err(error @ StoreError::Corrupt { .. }) => {
-                        report.damaged.push(error);
-                        return Ok(report);
-                    }
-                    Err(error) => return Err(error),
-                }
+            while let Some((key, value)) = cursor.item()? {
+                values.insert((family, key.to_vec()), Bytes::copy_from_slice(value));
                 cursor.advance();
             }
         }
-        Ok(report)
+        Ok(values)
     }
+
+    /// Fails at a damaged table, because the keys in it are unknown.
+    pub(crate) fn visit_entries(&self, visit: &mut VisitEntry<'_>) -> Result<(), StoreError> {
+        let mut cursor = self.cursor(Family::Log, None);
+        loop {
+            let (key, value) = match (&cursor.damaged, cursor.item()) {
+                (Some(entry), _) => (&entry.key[..], Err(entry.error.clone())),
+                (None, Ok(Some((key, value)))) => (key, Ok(Bytes::copy_from_slice(value))),
+                (None, end) => return end.map(drop),
+            };
+            if visit(log_key(key)?, value).is_break() {
+                return Ok(());
+            }
+            cursor.advance();
+        }
+    }
+}
+
+fn log_key(key: &[u8]) -> Result<LogKey, StoreError> {
+    LogKey::decode(key).map_err(|error| damaged_value(Family::Log, key, &error.to_string()))
 }
 
 fn open_database(path: &Path) -> Result<DB, rocksdb::Error> {
@@ -164,8 +213,13 @@ type Item<'a> = (&'a [u8], &'a [u8]);
 
 /// Reads a family in key order. RocksDB verifies the checksums of tables and blobs.
 pub(super) struct Cursor<'a> {
+    old: &'a OldStore,
     raw: Option<DBRawIterator<'a>>,
     family: Family,
+    /// The cursor is at the first key after this one.
+    passed: Vec<u8>,
+    /// The log entry at which `raw` has failed.
+    damaged: Option<DamagedEntry>,
 }
 
 impl Cursor<'_> {
@@ -174,35 +228,57 @@ impl Cursor<'_> {
         let Some(raw) = &self.raw else {
             return Ok(None);
         };
+        match &self.damaged {
+            Some(entry) if self.old.keeps_damage => {
+                return Ok(Some((&entry.key[..], &entry.header[..])));
+            }
+            Some(entry) => return Err(entry.error.clone()),
+            None => {}
+        }
         let status = raw.status();
         status.map_err(|error| rocks_error("read format 1", self.family, &error))?;
         Ok(raw.item())
     }
 
     pub(super) fn advance(&mut self) {
-        if let Some(raw) = &mut self.raw {
+        if let Some(entry) = self.damaged.take() {
+            self.seek_after(&entry.key);
+        } else if let Some(raw) = &mut self.raw
+            && let Some(key) = raw.key()
+        {
+            key.clone_into(&mut self.passed);
             raw.next();
+            self.find_damage();
         }
+    }
+
+    fn find_damage(&mut self) {
+        self.damaged = match (&self.old.db, self.raw.as_ref().map(DBRawIterator::status)) {
+            (Some(db), Some(Err(error))) if self.family == Family::Log => {
+                DamagedEntry::after(db, &self.passed, &error)
+            }
+            _ => None,
+        };
     }
 
     fn seek_after(&mut self, key: &[u8]) {
         if let Some(raw) = &mut self.raw {
             raw.seek([key, &[0]].concat());
         }
+        key.clone_into(&mut self.passed);
+        self.find_damage();
     }
 
     /// Moves to the last key that is not greater than `key`.
     fn seek_back(&mut self, key: &[u8]) {
+        self.damaged = None;
         if let Some(raw) = &mut self.raw {
             raw.seek_for_prev(key);
         }
     }
 
     fn log_key(&self) -> Result<Option<LogKey>, StoreError> {
-        let decode = |(key, _): Item<'_>| {
-            LogKey::decode(key).map_err(|error| damaged_value(self.family, key, &error.to_string()))
-        };
-        self.item()?.map(decode).transpose()
+        self.item()?.map(|(key, _)| log_key(key)).transpose()
     }
 }
 
@@ -237,45 +313,4 @@ fn list(directory: &Path) -> io::Result<Vec<OldFile>> {
         Ok(OldFile { path, bytes })
     };
     fs::read_dir(directory)?.map(file).collect()
-}
-
-/// A temporary directory with links to the old files. A file that ends with an incomplete write is copied without it, because
-/// RocksDB must not read that write.
-struct RepairedView(PathBuf);
-
-impl RepairedView {
-    fn if_needed(files: &[OldFile], path: PathBuf) -> Result<Option<Self>, StoreError> {
-        // Removes the view that a crash has left.
-        drop(Self(path.clone()));
-        let lengths = files.iter().map(|file| Ok((file, file.complete_bytes()?)));
-        let lengths = lengths.collect::<Result<Vec<_>, StoreError>>()?;
-        if lengths.iter().all(|(file, bytes)| file.bytes == *bytes) {
-            return Ok(None);
-        }
-        let view = Self(path);
-        let filled = fs::create_dir(&view.0).and_then(|()| {
-            let mut lengths = lengths.into_iter();
-            lengths.try_for_each(|(file, bytes)| view.add(file, bytes))
-        });
-        filled.map_err(|error| io_error("copy the write-ahead log of format 1", &error))?;
-        Ok(Some(view))
-    }
-
-    fn add(&self, file: &OldFile, complete_bytes: u64) -> io::Result<()> {
-        let target = self.0.join(file.path.file_name().unwrap_or_default());
-        if complete_bytes == file.bytes {
-            return symlink(&file.path, target);
-        }
-        let bytes = file.bytes - complete_bytes;
-        warn!(file = %file.path.display(), bytes, "ignoring an incomplete write at the end of a file");
-        let mut complete = File::open(&file.path)?.take(complete_bytes);
-        io::copy(&mut complete, &mut File::create(target)?).map(drop)
-    }
-}
-
-impl Drop for RepairedView {
-    fn drop(&mut self) {
-        // If this fails, the next view cannot be created and reports why.
-        let _ = fs::remove_dir_all(&self.0);
-    }
 }

@@ -1,0 +1,163 @@
+//! Whether the commit thread writes, waits for a shortage to pass, or has failed.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anabranch_store::{DiskFault, StoreError, Unwritable};
+use tracing::{info, warn};
+
+use crate::fault::io_error;
+use crate::fsync_probe::FsyncProbe;
+use crate::queue::CommitQueue;
+use crate::segments::platform::allocate;
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A shortage that lasts this long shows in the probes.
+const LASTING: Duration = Duration::from_secs(5);
+
+/// More files than RocksDB opens when it starts.
+const HEADROOM_FILES: usize = 32;
+/// About the size of a flush of the index.
+const HEADROOM_BYTES: u32 = 16 << 20;
+
+#[derive(Clone, Default)]
+enum State {
+    #[default]
+    Writing,
+    Waiting {
+        since: Instant,
+        error: StoreError,
+    },
+    Failed(StoreError),
+}
+
+#[derive(Default)]
+pub(crate) struct Health(Mutex<State>);
+
+impl Health {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The first failure stays.
+    pub(crate) fn fail(&self, error: &StoreError) {
+        let mut state = self.lock();
+        if !matches!(*state, State::Failed(_)) {
+            *state = State::Failed(error.clone());
+        }
+    }
+
+    /// Why the store in the data directory `dir` does not write at `now`.
+    pub(crate) fn unwritable(&self, dir: &Path, now: Instant) -> Option<Unwritable> {
+        let state = self.lock().clone();
+        match state {
+            State::Waiting { since, error } if now >= since + LASTING => Some(Unwritable {
+                // A restart frees descriptors and memory, but no disk space.
+                needs_restart: matches!(
+                    error,
+                    StoreError::Disk {
+                        fault: DiskFault::Exhausted,
+                        ..
+                    }
+                ),
+                error,
+            }),
+            State::Writing | State::Waiting { .. } => None,
+            State::Failed(error) => Some(Unwritable {
+                // No process can start on a file system that accepts no changes.
+                needs_restart: FsyncProbe::new(dir).and_then(|probe| probe.check()).is_ok(),
+                error,
+            }),
+        }
+    }
+}
+
+/// The wait of one write for disk space, file descriptors or memory. It ends when this is dropped.
+pub(crate) struct Shortage {
+    health: Arc<Health>,
+    queue: Arc<CommitQueue>,
+    since: Option<Instant>,
+}
+
+impl Shortage {
+    pub(crate) fn new(health: &Arc<Health>, queue: &Arc<CommitQueue>) -> Self {
+        Self {
+            health: Arc::clone(health),
+            queue: Arc::clone(queue),
+            since: None,
+        }
+    }
+
+    /// Waits before the next attempt. Returns `error` if it is final, or if the store is closing.
+    pub(crate) fn pause(&mut self, error: StoreError) -> Result<(), StoreError> {
+        if !error.is_retryable() || self.queue.is_closed() {
+            // The caller fails the store.
+            self.since = None;
+            return Err(error);
+        }
+        let since = *self.since.get_or_insert_with(|| {
+            warn!(%error, "writes wait for a shortage to pass");
+            Instant::now()
+        });
+        *self.health.lock() = State::Waiting { since, error };
+        thread::sleep(RETRY_INTERVAL);
+        Ok(())
+    }
+}
+
+impl Drop for Shortage {
+    fn drop(&mut self) {
+        if let Some(since) = self.since {
+            *self.health.lock() = State::Writing;
+            info!(waited = ?since.elapsed(), "writes no longer wait");
+        }
+    }
+}
+
+/// Fails unless there are enough descriptors and enough space to open RocksDB and to flush it. Creates the file `scratch` for that.
+pub(crate) fn check_headroom(scratch: &Path) -> Result<(), StoreError> {
+    let check = || -> io::Result<()> {
+        let file = File::create(scratch)?;
+        fs::remove_file(scratch)?;
+        let copies = (0..HEADROOM_FILES).map(|_| file.try_clone());
+        let _copies = copies.collect::<io::Result<Vec<_>>>()?;
+        allocate(&file, HEADROOM_BYTES)
+    };
+    check().map_err(|error| io_error("open the index again", &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+    use crate::queue::Bounds;
+
+    #[test]
+    fn a_shortage_shows_while_it_lasts_and_a_restart_helps_unless_it_is_of_space() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let queue = Arc::new(CommitQueue::new(Bounds {
+            queue_bytes: 1,
+            queue_sets: 1,
+            group_bytes: 1,
+        }));
+        let health = Arc::new(Health::default());
+        let needs_restart = |now| Some(health.unwritable(dir.path(), now)?.needs_restart);
+        for (errno, expected) in [(Errno::MFILE, true), (Errno::NOSPC, false)] {
+            let before = Instant::now();
+            let mut shortage = Shortage::new(&health, &queue);
+            shortage
+                .pause(io_error("write", &errno.into()))
+                .expect("retryable");
+            assert_eq!(needs_restart(before), None);
+            assert_eq!(needs_restart(Instant::now() + LASTING), Some(expected));
+            drop(shortage);
+            assert_eq!(needs_restart(Instant::now() + LASTING), None);
+        }
+    }
+}

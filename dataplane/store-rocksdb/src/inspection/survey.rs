@@ -1,0 +1,422 @@
+//! Reads a directory of the current format as a start finds it: RocksDB's tables, and the log after them. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use anabranch_store::keys::LogKey;
+use anabranch_store::{Family, StoreError};
+use bytes::Bytes;
+
+use super::{Finding, SmallValues, VisitEntry};
+use crate::data_dir::DataDir;
+use crate::fault::{damaged_value, io_error};
+use crate::index::{Index, Replay, pointer_of, position};
+use crate::manifest::{self, Manifest};
+use crate::open::Database;
+use crate::options::RocksOptions;
+use crate::segments::files::SegmentFiles;
+use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
+use crate::segments::reader::{read_value, visit_frames};
+use crate::view::View;
+use crate::{index_rebuild, read};
+
+pub(crate) struct Survey {
+    pub(crate) files: Arc<SegmentFiles>,
+    pub(crate) replay: Replay,
+    pub(super) small_values: SmallValues,
+    /// Why the index must be built again. The segments have all that this needs.
+    pub(super) index_damage: Option<StoreError>,
+    /// Segments with entries that are missing or too short.
+    pub(super) lost: BTreeSet<u64>,
+    manifest: Option<Manifest>,
+    /// `None` if RocksDB has stored nothing yet.
+    database: Option<Database>,
+    /// After `database`, which has its files open.
+    view: Option<View>,
+    directory: u128,
+}
+
+impl Survey {
+    /// Fails if the store cannot be opened with the database in `rocks`.
+    pub(crate) fn take(
+        data_dir: &DataDir,
+        rocks: &Path,
+        files: Arc<SegmentFiles>,
+        options: &RocksOptions,
+    ) -> Result<Self, StoreError> {
+        let manifest = Manifest::read(rocks)?;
+        let torn = manifest
+            .iter()
+            .filter_map(|it| Some((it.path.clone(), it.invalid_at?)));
+        let torn: Vec<_> = torn.collect();
+        let view = View::if_needed(rocks, &torn, data_dir.scratch_path())?;
+        let blame = |error: StoreError| match (&manifest, &error) {
+            (Some(manifest), StoreError::Corrupt { .. }) => manifest.blame(&error),
+            _ => error,
+        };
+        let path = view.as_ref().map_or(rocks, View::path);
+        let opened = manifest.as_ref().map(|_| open_database(path, options));
+        let (database, open_error) = opened.transpose().map_err(blame)?.unzip();
+        let lacks_tables = match &database {
+            Some(database) => lacks_newest_table(database, rocks)?,
+            None => false,
+        };
+        let directory = data_dir.uid().to_bits();
+        let read = || -> Result<Self, StoreError> {
+            let (database, index_damage) = match database {
+                Some(database) => check_tables(database, rocks, open_error.flatten())?,
+                None => (None, None),
+            };
+            let mut survey = Self {
+                replay: Replay::read(database.as_ref(), &files.segments(), directory)?,
+                files,
+                small_values: SmallValues::new(),
+                index_damage: None,
+                lost: BTreeSet::new(),
+                manifest: manifest.clone(),
+                database,
+                view,
+                directory,
+            };
+            survey.read_small_values()?;
+            let found = index_damage.map_or_else(|| survey.find_lost_segments(), Err);
+            survey.note_index_damage(found, options)?;
+            Ok(survey)
+        };
+        // A manifest without its end describes an earlier state, of which tables and segments are gone.
+        if lacks_tables || !torn.is_empty() {
+            read().map_err(blame)
+        } else {
+            read()
+        }
+    }
+
+    /// Opens RocksDB for writes, builds the index again if it is damaged, and replays the log.
+    pub(crate) fn open_index(
+        self,
+        data_dir: &DataDir,
+        options: &RocksOptions,
+    ) -> Result<Index, StoreError> {
+        drop((self.database, self.view));
+        let segments = self.files.segments();
+        let database = match self.index_damage {
+            Some(_) => index_rebuild::rebuild(data_dir, &segments, options)?,
+            None => Database::open(&data_dir.rocks_path(), options)?,
+        };
+        Index::open(database, &segments, self.replay)
+    }
+
+    fn read_small_values(&mut self) -> Result<(), StoreError> {
+        let values = &mut self.small_values;
+        if let Some(database) = &self.database {
+            for family in [Family::Raft, Family::Catalog] {
+                database.scan_all(family, &mut |key, value| {
+                    values.insert((family, key.to_vec()), Bytes::copy_from_slice(value));
+                })?;
+            }
+        }
+        let segments = self.files.segments();
+        let operations = self.replay.frames.iter().flat_map(Frame::operations);
+        for operation in operations.filter(|it| it.family() != Family::Log) {
+            match operation {
+                StoredOperation::Put { family, key, value } => {
+                    values.insert(
+                        (family, key.to_vec()),
+                        read_value(&segments, family, key, value)?,
+                    );
+                }
+                StoredOperation::Delete { family, key } => {
+                    values.remove(&(family, key.to_vec()));
+                }
+                StoredOperation::DeleteRange { family, start, end } => {
+                    remove_range(values, (family, start.to_vec()), (family, end.to_vec()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the index only for segments that are shorter than their allocated size.
+    fn find_lost_segments(&mut self) -> Result<(), StoreError> {
+        let Some(database) = &self.database else {
+            return Ok(());
+        };
+        let mut lengths = BTreeMap::new();
+        for (number, segment) in self.files.segments().iter() {
+            let file = segment.file.metadata();
+            lengths.insert(
+                *number,
+                file.map_err(|error| io_error("read the log", &error))?
+                    .len(),
+            );
+        }
+        let contents = self.replay.final_contents();
+        // The replay has read the later ones.
+        let old = contents
+            .run_ends()
+            .filter(|(number, _)| *number < self.replay.flushed.segment);
+        for (number, last) in old {
+            let is_lost = match lengths.get(&number) {
+                None => true,
+                Some(bytes) if *bytes >= u64::from(self.files.size_of(number)) => false,
+                Some(bytes) => pointer_of(database, &last)?.is_some_and(|entry| {
+                    entry.position.segment == number
+                        && u64::from(entry.position.offset) + u64::from(entry.len) > *bytes
+                }),
+            };
+            if is_lost {
+                self.lost.insert(number);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes damage in `read` for damage to the index. Fails if the index cannot be built again.
+    fn note_index_damage(
+        &mut self,
+        read: Result<(), StoreError>,
+        options: &RocksOptions,
+    ) -> Result<(), StoreError> {
+        match (read, &self.database) {
+            (Err(damage @ StoreError::Corrupt { .. }), Some(database)) => {
+                index_rebuild::check(database, &self.files.segments(), self.directory, options)?;
+                self.index_damage = Some(damage);
+                Ok(())
+            }
+            (read, _) => read,
+        }
+    }
+
+    /// Reads the whole index.
+    pub(super) fn verify_index(&mut self, options: &RocksOptions) -> Result<(), StoreError> {
+        let read = match (&self.database, &self.index_damage) {
+            (Some(database), None) => database.scan_all(Family::Log, &mut |_, _| ()),
+            _ => Ok(()),
+        };
+        self.note_index_damage(read, options)
+    }
+
+    /// One error for each segment that is missing or too short.
+    pub(super) fn lost_segments(&self) -> impl Iterator<Item = StoreError> {
+        self.lost.iter().map(|number| {
+            let is_there = self.files.segments().contains_key(number);
+            let fault = if is_there { "is too short" } else { "is missing" };
+            let detail = format!(
+                "{fault}, and this segment has records. Put the intact file back, or run `anabranch check --repair`, after which \
+                 the server starts and reads of the lost records fail"
+            );
+            StoreError::NeedsRepair {
+                file: self.files.path(*number),
+                detail: detail.into(),
+            }
+        })
+    }
+
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let torn = self.manifest.iter().filter_map(|manifest| {
+            let (file, at) = (manifest.path.display(), manifest.invalid_at?);
+            Some(Finding {
+                text: format!("{file} is invalid from byte {at} on. The log has what that part recorded: a start or a repair removes it"),
+                is_damage: false,
+            })
+        });
+        let index = self.index_damage.iter().map(|damage| {
+            format!("the index is damaged ({damage}). `anabranch check --repair` builds it again from the log")
+        });
+        let lost = self.lost_segments().map(|lost| lost.to_string());
+        let damage = index.chain(lost).map(|text| Finding {
+            text,
+            is_damage: true,
+        });
+        torn.chain(damage).collect()
+    }
+
+    /// Visits the entries that the index has after the replay.
+    pub(super) fn visit_entries(&self, visit: &mut VisitEntry<'_>) -> Result<(), StoreError> {
+        let segments = self.files.segments();
+        let mut changes = Changes::of(&self.replay.frames);
+        let mut is_done = false;
+        let mut take = |key: &[u8],
+                        read: &dyn Fn() -> Result<Bytes, StoreError>|
+         -> Result<(), StoreError> {
+            if is_done {
+                return Ok(());
+            }
+            let key = LogKey::decode(key)
+                .map_err(|error| damaged_value(Family::Log, key, &error.to_string()))?;
+            is_done = match read() {
+                value @ (Ok(_) | Err(StoreError::Corrupt { .. })) => visit(key, value).is_break(),
+                Err(error) => return Err(error),
+            };
+            Ok(())
+        };
+        match (&self.database, &self.index_damage) {
+            (None, _) => {}
+            (Some(database), None) => {
+                let mut taken = Ok(());
+                database.scan_all(Family::Log, &mut |key, stored| {
+                    if taken.is_ok() && !changes.replaces(key) {
+                        taken = take(key, &|| read::value(&segments, Family::Log, key, stored));
+                    }
+                })?;
+                taken?;
+            }
+            (Some(_), Some(_)) => {
+                let contents = self.replay.final_contents();
+                visit_frames(
+                    &segments,
+                    self.directory,
+                    self.replay.flushed,
+                    &mut |frame| {
+                        for operation in frame.operations() {
+                            if let StoredOperation::Put {
+                                family: Family::Log,
+                                key,
+                                value,
+                            } = operation
+                                && contents.segment_of(key) == Some(value.position.segment)
+                                && !changes.entries.contains_key(key)
+                            {
+                                take(key, &|| read_value(&segments, Family::Log, key, value))?;
+                            }
+                        }
+                        Ok(())
+                    },
+                )?;
+            }
+        }
+        for (&key, &value) in &changes.entries {
+            if let Some(value) = value {
+                take(key, &|| read_value(&segments, Family::Log, key, value))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What frames change in the index.
+struct Changes<'a> {
+    /// `None` for a deleted entry.
+    entries: BTreeMap<&'a [u8], Option<ValuePointer>>,
+    /// The deleted ranges that [`Changes::replaces`] has not passed yet, with the first one at the end.
+    deleted: Vec<(&'a [u8], &'a [u8])>,
+}
+
+impl<'a> Changes<'a> {
+    fn of(frames: &'a [Frame]) -> Self {
+        let (mut entries, mut deleted) = (BTreeMap::new(), Vec::new());
+        let operations = frames.iter().flat_map(Frame::operations);
+        for operation in operations.filter(|it| it.family() == Family::Log) {
+            match operation {
+                StoredOperation::Put { key, value, .. } => {
+                    entries.insert(key, Some(value));
+                }
+                StoredOperation::Delete { key, .. } => {
+                    entries.insert(key, None);
+                }
+                StoredOperation::DeleteRange { start, end, .. } => {
+                    remove_range(&mut entries, start, end);
+                    deleted.push((start, end));
+                }
+            }
+        }
+        deleted.sort_unstable_by(|one, other| other.cmp(one));
+        Self { entries, deleted }
+    }
+
+    /// Whether the frames delete or write `key`. Call it with increasing keys.
+    fn replaces(&mut self, key: &[u8]) -> bool {
+        while self.deleted.pop_if(|(_, end)| **end <= *key).is_some() {}
+        self.deleted
+            .last()
+            .is_some_and(|(start, _)| **start <= *key)
+            || self.entries.contains_key(key)
+    }
+}
+
+fn remove_range<K: Ord, V>(map: &mut BTreeMap<K, V>, start: K, end: K) {
+    map.extract_if(start..end, |_, _| true).for_each(drop);
+}
+
+/// Also returns the error of a table that RocksDB could not open.
+fn open_database(
+    path: &Path,
+    options: &RocksOptions,
+) -> Result<(Database, Option<StoreError>), StoreError> {
+    match Database::open_read_only(path, options, true) {
+        Ok(database) => Ok((database, None)),
+        Err(error) if error.is_retryable() => Err(error),
+        Err(error) => Ok((Database::open_read_only(path, options, false)?, Some(error))),
+    }
+}
+
+/// Whether the folder has a table that is newer than all in the manifest.
+fn lacks_newest_table(database: &Database, rocks: &Path) -> Result<bool, StoreError> {
+    let named = database.tables()?;
+    let newest = manifest::tables(rocks)?.pop();
+    Ok(newest.is_some_and(|path| {
+        !named
+            .iter()
+            .any(|it| path.ends_with(it.name.trim_start_matches('/')))
+    }))
+}
+
+/// Fails if a table with small values is missing. Returns the database if it has stored anything, and the damage to its index.
+fn check_tables(
+    database: Database,
+    rocks: &Path,
+    open_error: Option<StoreError>,
+) -> Result<(Option<Database>, Option<StoreError>), StoreError> {
+    let corrupt = |family, detail: String| StoreError::Corrupt {
+        doing: "open the database",
+        family,
+        entry: None,
+        detail: detail.into(),
+    };
+    let mut index_damage = Database::is_marked(rocks)
+        .then(|| corrupt(Family::Log, "a read has found damage".to_owned()));
+    for table in database.tables()? {
+        let path = rocks.join(table.name.trim_start_matches('/'));
+        let fault = match path.metadata() {
+            Ok(file) if file.len() == table.size as u64 => continue,
+            Ok(file) => format!("has {} bytes instead of {}", file.len(), table.size),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => "is missing".to_owned(),
+            Err(error) => return Err(io_error("open the database", &error)),
+        };
+        let family = Family::ALL
+            .into_iter()
+            .find(|it| it.name() == table.column_family_name);
+        let damage = corrupt(
+            family.unwrap_or(Family::Log),
+            format!("{} {fault}", path.display()),
+        );
+        if family != Some(Family::Log) {
+            return Err(damage);
+        }
+        index_damage = Some(damage);
+    }
+    // RocksDB creates the families one by one, and a rebuild removes that of the index.
+    for family in Family::ALL.into_iter().filter(|it| !database.has(*it)) {
+        let damage = corrupt(
+            family,
+            "the manifest does not have this column family".to_owned(),
+        );
+        if family == Family::Log {
+            index_damage = Some(damage);
+        } else if position(&database)? == LogPosition::default() {
+            return Ok((None, None));
+        } else {
+            return Err(damage);
+        }
+    }
+    match (index_damage, open_error) {
+        // If the table belongs to another family, reading its values fails.
+        (None, Some(damage @ StoreError::Corrupt { .. })) | (Some(damage), _) => {
+            Ok((Some(database), Some(damage)))
+        }
+        (None, Some(error)) => Err(error),
+        (None, None) => Ok((Some(database), None)),
+    }
+}

@@ -80,8 +80,7 @@ def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: 
     installation.stream("loaded", 1, replication={"factor": 3})
     secret = installation.get("secret", "anabranch-credentials")["data"]
     address = installation.gateways()[0]["status"]["podIP"]
-    # A gateway learns of a new leader only from its own calls, so the puts go through the one that is asked.
-    kinesis = installation.kinesis(f"http://{address}:4567")
+    kinesis = installation.kinesis()
     key = {name: base64.b64decode(secret[name]).decode() for name in ("accessKeyId", "secretAccessKey")}
     body = {"AccessKeyId": key["accessKeyId"], "SecretAccessKey": key["secretAccessKey"]}
     cookie = call(address, "session", body)[2]
@@ -93,18 +92,18 @@ def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: 
     def put() -> None:
         kinesis.put_records(StreamName="loaded", Records=[{"Data": b"x" * 1000, "PartitionKey": "k"}] * 400)
 
-    def leader() -> str:
+    def leader() -> str | None:
         _, shard, _ = call(address, "DescribeShardStatus", {"StreamName": "loaded", "ShardId": "shardId-000000000000"}, cookie)
-        return next(it["PodName"] for it in shard["Replicas"] if it["IsLeader"])
+        return next((it["PodName"] for it in shard["Replicas"] if it["IsLeader"]), None)
 
-    def leader_after_deleting(pod: str) -> str:
+    def leader_after_deleting(pod: str) -> str | None:
         installation.kubectl("delete", "pod", pod)
         put()
         return leader()
 
     put()
     installation.until("the load is known", lambda: written() > 0)
-    before, first = written(), leader()
+    before, first = written(), installation.until("the leader is known", leader)
     # The operator returns the leadership to the pod a few seconds after its start. A busy machine can miss these seconds.
-    installation.until("another replica leads", lambda: leader_after_deleting(first) != first)
+    installation.until("another replica leads", lambda: leader_after_deleting(first) not in (first, None))
     installation.until("both loads are known", lambda: written() > before)

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import base64
 import gzip
+import hashlib
 import http.client
 import json
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from harness import kinesis as k
+from harness.console import Console
 from harness.server import Server, binary
 
 SHARD = "shardId-000000000000"
@@ -30,29 +33,6 @@ def command(server: Server, *arguments: str) -> str:
     done = subprocess.run([binary(), *arguments, "--endpoint-url", server.endpoint], capture_output=True, text=True, timeout=60)
     assert done.returncode == 0, done.stderr
     return done.stdout
-
-
-class Console:
-    """A browser without pages."""
-
-    def __init__(self, server: Server):
-        self.server = server
-        self.cookie = ""
-
-    def request(self, method: str, path: str, body: dict | None = None, **headers: str) -> tuple[int, dict]:
-        connection = http.client.HTTPConnection("127.0.0.1", self.server.admin_port, timeout=30)
-        headers = {"x-console": "1", "content-type": "application/json", "cookie": self.cookie, **headers}
-        connection.request(method, f"/console/api/{path}", json.dumps(body or {}), headers)
-        response = connection.getresponse()
-        if cookie := response.getheader("set-cookie"):
-            self.cookie = cookie.split(";")[0]
-        text = response.read()
-        return response.status, json.loads(text) if text else {}
-
-    def call(self, operation: str, **body) -> dict:
-        status, output = self.request("POST", operation, body)
-        assert status == 200, output
-        return output
 
 
 @pytest.fixture(scope="module")
@@ -118,6 +98,48 @@ def test_a_live_search_returns_only_new_records(console, kinesis):
     assert [(base64.b64decode(it["Data"]), it["Encodings"]) for it in found] == [(b"new", ["gzip"])]
 
 
+def aggregate(parts: list[bytes]) -> bytes:
+    """A record of the KPL whose user records have the partition key `k`."""
+
+    def field(tag: int, value: bytes) -> bytes:
+        length, prefix = len(value), [tag << 3 | 2]
+        while length > 127:
+            prefix.append(length & 127 | 128)
+            length >>= 7
+        return bytes([*prefix, length]) + value
+
+    message = field(1, b"k") + b"".join(field(3, b"\x08\x00" + field(3, part)) for part in parts)
+    return b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest()
+
+
+def test_a_page_ends_and_continues_within_an_aggregated_record(console, kinesis):
+    create(kinesis, "aggregated")
+    for first in (0, 5):
+        kinesis.put_record(StreamName="aggregated", Data=aggregate([b"%d" % (first + it) for it in range(5)]), PartitionKey="a")
+    assert len(console.call("SearchRecords", StreamName="aggregated", Limit=2)["Records"]) == 2
+    found = search(console, StreamName="aggregated", Limit=2)
+    assert [int(base64.b64decode(it["Data"])) for it in found["records"]] == list(range(10)) and found["searched"] == 2
+
+
+def test_a_search_of_records_that_expand_needs_little_memory_and_says_what_it_left_out():
+    mebibyte = gzip.compress(b" " * (1 << 20))
+    needle = gzip.compress(b"needle")
+    with Server() as server:
+        kinesis, console = k.client(server), Console(server)
+        create(kinesis, "zipped")
+        before = server.resident_mib()
+        for data, sizes, incomplete in (
+            (aggregate([mebibyte] * 400), [], 0),
+            (mebibyte * 2 + needle, [(2 << 20) + 6], 0),
+            (mebibyte * 33 + needle, [], 1),
+        ):
+            last = kinesis.put_record(StreamName="zipped", Data=data, PartitionKey="a")["SequenceNumber"]
+            page = console.call("SearchRecords", StreamName="zipped", ShardId=SHARD, From=last, Contains="needle")
+            assert ([it["Size"] for it in page["Records"]], page["IncompleteRecords"]) == (sizes, incomplete)
+        status = Path(f"/proc/{server.process.pid}/status").read_text()
+        assert int(status.split("VmHWM:")[1].split()[0]) / 1024 < before + 64
+
+
 def test_the_command_finds_records(server, kinesis):
     create(kinesis, "commanded")
     for text in (b"one", b"two"):
@@ -144,12 +166,13 @@ def test_the_status_names_the_hot_key_and_the_full_shard():
         status = console.call("DescribeStreamStatus", StreamName="hot")
         problem = status["Problems"][0]
         assert "records per second are throttled" in problem["Text"] and problem["Screen"] == "shard", problem
+        assert "partition key" in problem["Advice"] and not problem["Advice"].startswith("Split the shard"), problem
         shard = console.call("DescribeShardStatus", StreamName="hot", ShardId=problem["Name"])
         assert shard["HotKeys"][0]["PartitionKey"] == "customer-7" and shard["HotKeys"][0]["Share"] > 0.5
         assert status["HottestKeys"]["Keys"][0]["PartitionKey"] == "customer-7"
         assert shard["Split"] and len(shard["Merges"]) == 1
         assert "records per second are throttled" in command(server, "status")
-        assert problem["Advice"] in command(server, "status", "hot")
+        assert "several partition keys" in command(server, "status", "hot")
         # The history survives a restart.
         server.stop()
         server.start()

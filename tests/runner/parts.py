@@ -53,7 +53,8 @@ class Part:
 
 DOCUMENTS = ":(exclude)*.md"
 RUST = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo", "crds", "dataplane", DOCUMENTS)
-WORKSPACE = (*RUST, "operator", "clippy.toml", "tests/autoscale", "tests/bench", "tests/simulation", "tools/features")
+TEST_CRATES = ("tests/autoscale", "tests/bench", "tests/fuzz", "tests/simulation")
+WORKSPACE = (*RUST, "operator", "clippy.toml", *TEST_CRATES, "tools/features")
 HARNESS = ("tests/conftest.py", "tests/pytest.ini", "tests/requirements.txt", "tests/harness", "tools/setup")
 SERVER = (*RUST, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**", *HARNESS)
 KUBERNETES = (*SERVER, "operator", "charts", "tests/cluster", "tools/image")
@@ -180,6 +181,14 @@ PARTS = (
     check("lints", f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
     check("unit", "tools/setup/unit.sh", *WORKSPACE, needs=("rocksdb", "python")),
     Part("simulation", "tests/simulation/run", inputs=(*RUST, "tests/simulation"), needs=("rocksdb",)),
+    # One test at a time, because it measures the memory of its process.
+    Part(
+        "fuzz",
+        "ANABRANCH_FUZZ_SECONDS=60 tools/setup/cargo.sh test --locked --workspace --no-fail-fast fuzz_ -- --test-threads=1",
+        inputs=WORKSPACE,
+        needs=("rocksdb",),
+        nightly=True,
+    ),
     # The tests' own Kubernetes: what a fault does to it, and that it leaves nothing behind on the machine.
     Part(
         "cluster-faults",

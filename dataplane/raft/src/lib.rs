@@ -45,6 +45,8 @@ mod types;
 #[cfg(test)]
 mod conformance_test;
 #[cfg(test)]
+mod fuzz_test;
+#[cfg(test)]
 #[path = "../../store/tests/golden_file.rs"]
 mod golden_file;
 

@@ -16,6 +16,8 @@
 //! * The newest record of each key stays in the log. Each append names the oldest record that is still needed, and the
 //!   retention of every replica trims the log before it.
 
+#[cfg(test)]
+mod fuzz_test;
 mod load;
 mod log;
 mod log_index;

@@ -13,6 +13,8 @@ mod definition;
 mod error;
 #[cfg(test)]
 mod formats_test;
+#[cfg(test)]
+mod fuzz_test;
 mod item;
 mod item_key;
 mod key_text;

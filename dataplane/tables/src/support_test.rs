@@ -46,15 +46,19 @@ impl State {
         }
     }
 
-    /// The output, or the error.
     pub(crate) fn call(&mut self, operation: &str, body: &Value) -> Result<Value, String> {
+        self.send(operation, body.to_string().as_bytes())
+    }
+
+    /// The output, or the error.
+    pub(crate) fn send(&mut self, operation: &str, body: &[u8]) -> Result<Value, String> {
         let request = StateRequest {
             operation: operation.to_owned(),
-            body: body.to_string().into(),
+            body: Bytes::copy_from_slice(body),
         };
         let now = Timestamp::from_secs(self.now_secs);
         let executed = self.machine.execute(&request, &self.values, now);
-        let executed = executed.unwrap_or_else(|error| panic!("{operation} {body}: {error}"));
+        let executed = executed.unwrap_or_else(|error| panic!("{operation}: {error}"));
         self.apply(executed.changes);
         let body = executed.response.body;
         if executed.response.is_ok {

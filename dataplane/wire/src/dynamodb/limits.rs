@@ -22,7 +22,10 @@ const PLACEHOLDER_BYTES_MAX: usize = 255;
 
 /// The [weight](Size::weight) of an item, or of the operands of one action. A list of 400 KB has at most 200,000 numbers or flags.
 pub const ITEM_WEIGHT_MAX: usize = 250_000;
-const REQUEST_WEIGHT_MAX: usize = 1_000_000;
+/// Of a request that writes several items. Any other has [`ITEM_WEIGHT_MAX`].
+const WRITES_WEIGHT_MAX: usize = 1_000_000;
+/// A key has a few scalar values.
+const KEY_WEIGHT_MAX: usize = 100;
 /// A number with all its zeros has at most 170 characters.
 const NUMBER_BYTES_MAX: usize = 1024;
 /// Everything except attribute values: names, expressions and settings.
@@ -130,6 +133,12 @@ impl InvalidRequest {
 pub fn check(operation: TableOperation, body: &[u8]) -> Result<CheckedRequest, InvalidRequest> {
     let mut counts = Counts {
         is_transaction: operation == TableOperation::TransactWriteItems,
+        weight_max: match operation {
+            TableOperation::BatchWriteItem | TableOperation::TransactWriteItems => {
+                WRITES_WEIGHT_MAX
+            }
+            _ => ITEM_WEIGHT_MAX,
+        },
         ..Counts::default()
     };
     let mut json = serde_json::Deserializer::from_slice(body);
@@ -157,6 +166,7 @@ enum Shape {
     TableName,
     Expression(&'static str),
     Item,
+    Key,
     Keys,
     /// `ExpressionAttributeValues`.
     Values,
@@ -198,7 +208,8 @@ impl Shape {
             "TransactItems" => Self::Transaction,
             "RequestItems" => Self::Batches,
             "TableName" | "ResourceArn" => Self::TableName,
-            "Item" | "Key" | "ExclusiveStartKey" => Self::Item,
+            "Item" => Self::Item,
+            "Key" | "ExclusiveStartKey" => Self::Key,
             "Keys" => Self::Keys,
             "ExpressionAttributeValues" => Self::Values,
             "ExpressionAttributeNames" => Self::Names,
@@ -241,6 +252,8 @@ struct Counts {
     checked: CheckedRequest,
     invalid: Option<InvalidRequest>,
     is_transaction: bool,
+    weight_max: usize,
+    is_in_key: bool,
     /// The item, key or operand that is being read, and the level of its innermost value that is being read.
     item: Size,
     level: usize,
@@ -279,10 +292,12 @@ impl Counts {
             self.reject(InvalidRequest::item_size())
         } else if self.operands.weight > ITEM_WEIGHT_MAX {
             self.reject(InvalidRequest::item_weight())
-        } else if self.attributes.weight > REQUEST_WEIGHT_MAX {
+        } else if self.is_in_key && self.item.weight > KEY_WEIGHT_MAX {
+            self.limit("The provided key element does not match the schema".to_owned())
+        } else if self.attributes.weight > self.weight_max {
             self.limit(format!(
-                "A request may have {REQUEST_WEIGHT_MAX} attribute values, where a nested value counts once for each list \
-                 or map around it: send smaller batches"
+                "This request may have {} attribute values, where a nested value counts once for each list or map around it",
+                self.weight_max
             ))
         } else if self.is_transaction && self.attributes.bytes > TRANSACTION_BYTES_MAX {
             self.limit("Transaction request cannot be larger than 4 MB".to_owned())
@@ -402,7 +417,7 @@ impl Counts {
     ) -> Result<(), A::Error> {
         while let Some(name) = entries.next_key::<String>()? {
             let value = match shape {
-                Shape::Item => Shape::Attribute(1),
+                Shape::Item | Shape::Key => Shape::Attribute(1),
                 Shape::Elements(level) => Shape::Attribute(level),
                 Shape::Batches => Shape::Batch,
                 Shape::Conditions => Shape::Action,
@@ -506,7 +521,7 @@ impl<'de> Visitor<'de> for Expected<'_> {
                 return counts.reject(InvalidRequest::Malformed(message));
             }
             Shape::Transaction | Shape::Batch => Shape::Action,
-            Shape::Keys => Shape::Item,
+            Shape::Keys => Shape::Key,
             Shape::Operands => Shape::Operand,
             Shape::Elements(level) => Shape::Attribute(level),
             Shape::Set(kind, level) => Shape::SetMember(kind, level),
@@ -539,7 +554,8 @@ impl<'de> Visitor<'de> for Expected<'_> {
         }
         match shape {
             Shape::Action | Shape::Batch => return counts.action(members),
-            Shape::Item | Shape::Values | Shape::Conditions => {
+            Shape::Item | Shape::Key | Shape::Values | Shape::Conditions => {
+                counts.is_in_key = shape == Shape::Key;
                 (counts.item, counts.operands) = (Size::default(), Size::default());
             }
             _ => {}

@@ -80,7 +80,17 @@ fn condition(placeholder: &str, uses: usize, member: &str, value: &str) -> Strin
 fn each_limit_is_exact() {
     const VALUES: &str = "ExpressionAttributeValues";
     const NAMES: &str = "ExpressionAttributeNames";
-    let cases: [(fn(usize) -> String, usize, &str); 15] = [
+    let cases: [(fn(usize) -> String, usize, &str); 17] = [
+        (
+            |n| put(&nested(1, &flags(n))).replace("Item", "Key"),
+            99,
+            "key element",
+        ),
+        (
+            |n| list("TransactItems", &put(&nested(30, &flags(8000))), n),
+            4,
+            "1000000 attribute values",
+        ),
         (|n| put(&text(n)), 409_599, "Item size"),
         (
             |n| put(&list("L", r#"{"N":"10"}"#, n)),

@@ -2,6 +2,7 @@
 //! used.
 
 use crate::catalog::Shard;
+use crate::retention::CLOCK_SKEW_MAX;
 use crate::{ShardPhase, Timestamp};
 
 /// The state of a shard before its first log entry.
@@ -9,33 +10,40 @@ use crate::{ShardPhase, Timestamp};
 pub struct InitialState {
     /// Whether the shard accepts records at once, or waits until its parents are closed.
     pub phase: ShardPhase,
-    /// The shard's creation time. No record has an earlier arrival time.
+    /// No record has an earlier arrival time.
     pub arrival_floor: Timestamp,
 }
 
 impl InitialState {
     /// A shard that accepts records at once.
-    pub const fn open(created: Timestamp) -> Self {
+    pub const fn open(arrival_floor: Timestamp) -> Self {
         Self {
             phase: ShardPhase::Open,
-            arrival_floor: created,
+            arrival_floor,
         }
     }
 
     /// The initial state of a shard in the catalog. A child shard waits until its parents are closed.
     pub fn of(shard: &Shard) -> Self {
-        if shard.parent.is_some() {
-            Self::awaiting_activation(shard.created)
+        Self::created_at(shard.created, shard.parent.is_some())
+    }
+
+    /// The initial state of a shard with this creation time. That time can be some seconds ahead, because it must grow
+    /// with each reshard. Arrival and closing times must not inherit this.
+    pub fn created_at(created: Timestamp, is_child: bool) -> Self {
+        let arrival_floor = created.minus(CLOCK_SKEW_MAX);
+        if is_child {
+            Self::awaiting_activation(arrival_floor)
         } else {
-            Self::open(shard.created)
+            Self::open(arrival_floor)
         }
     }
 
     /// A child shard whose parents are not closed yet.
-    pub const fn awaiting_activation(created: Timestamp) -> Self {
+    pub const fn awaiting_activation(arrival_floor: Timestamp) -> Self {
         Self {
             phase: ShardPhase::AwaitingActivation,
-            arrival_floor: created,
+            arrival_floor,
         }
     }
 }

@@ -71,11 +71,7 @@ pub fn shard_from(shard: Option<&pb::Shard>) -> Result<OwnedShardRef, Malformed>
     let created = Timestamp::from_millis(shard.created_ms);
     Ok(OwnedShardRef {
         uid: uid_from(&shard.uid)?,
-        initial_state: if shard.is_child {
-            InitialState::awaiting_activation(created)
-        } else {
-            InitialState::open(created)
-        },
+        initial_state: InitialState::created_at(created, shard.is_child),
         stream: shard
             .stream
             .parse()

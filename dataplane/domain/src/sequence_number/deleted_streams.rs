@@ -5,18 +5,16 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::Stream;
+use crate::retention::CLOCK_SKEW_MAX;
 use crate::{StreamName, Timestamp};
 
 const FORMAT: u32 = 1;
 /// Only the streams with the newest shards are kept.
 const STREAMS_MAX: usize = 100;
-/// A creation time that is further ahead comes from a wrong clock. The new stream does not inherit it.
-const AHEAD_MAX: Duration = Duration::from_hours(1);
 
 /// Deleted streams, each with the creation time of its newest shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +48,8 @@ impl DeletedStreams {
     /// The creation time for the shards of the new stream `name`: `wanted`, unless a deleted stream has used it.
     pub(crate) fn unused_time(&self, name: &StreamName, wanted: Timestamp) -> Timestamp {
         let used = self.newest_shard(name);
-        match used.filter(|used| *used <= wanted.plus(AHEAD_MAX)) {
+        // The new stream does not inherit the time of a wrong clock.
+        match used.filter(|used| *used <= wanted.plus(CLOCK_SKEW_MAX)) {
             Some(used) => wanted.max(Timestamp::from_secs(used.as_secs() + 1)),
             None => wanted,
         }
@@ -78,6 +77,8 @@ impl DeletedStreams {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::catalog::test_fixture::{Catalog, name};
     use crate::catalog::{DeleteStream, StreamDeleted};

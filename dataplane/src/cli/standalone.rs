@@ -374,7 +374,7 @@ pub(super) fn runtime(worker_threads: Option<usize>) -> std::io::Result<Runtime>
 
 impl StandaloneArgs {
     /// Checks combinations of settings, wherever each setting comes from, and converts them.
-    fn into_options(self) -> Result<StandaloneOptions, Failure> {
+    pub(super) fn into_options(self) -> Result<StandaloneOptions, Failure> {
         Ok(StandaloneOptions {
             listen: self.listeners.listen,
             tls: self.listeners.tls()?,

@@ -47,9 +47,9 @@ impl Story {
         self.start.plus(HOUR.mul_f64(hours))
     }
 
-    fn listed(&self, filter: ShardFilter, hours_now: f64) -> Vec<u32> {
+    fn listed(&self, filter: ShardFilter) -> Vec<u32> {
         filter
-            .shards(self.catalog.stream("s"), self.at(hours_now))
+            .shards(self.catalog.stream("s"))
             .map(|shard| shard.id.index())
             .collect()
     }
@@ -79,20 +79,14 @@ fn each_filter_returns_the_shards_that_aws_documents() {
         ),
     ];
     for (filter, expected) in cases {
-        assert_eq!(story.listed(filter, 3.0), expected, "{filter:?}");
+        assert_eq!(story.listed(filter), expected, "{filter:?}");
     }
-}
-
-#[test]
-fn a_clock_that_is_ahead_hides_no_shard() {
-    let story = Story::new();
-    assert_eq!(story.listed(ShardFilter::AtTrimHorizon, 9_000.0), [0, 1]);
 }
 
 #[test]
 fn a_parent_is_listed_at_its_closing_time_because_its_last_record_can_have_it() {
     let story = Story::new();
-    let at = |time| story.listed(ShardFilter::AtTimestamp(time), 3.0);
+    let at = |time| story.listed(ShardFilter::AtTimestamp(time));
     assert_eq!(at(story.at(1.0)), [0, 1]);
     assert_eq!(at(story.at(1.0).plus(Duration::from_millis(1))), [1, 2, 3]);
 }
@@ -103,7 +97,7 @@ fn a_reshard_after_the_clock_went_back_lists_no_shard_beside_its_ancestor() {
     story.catalog.now = story.at(0.2);
     story.catalog.scale("s", 3);
     assert_eq!(
-        story.listed(ShardFilter::AtTimestamp(story.at(0.5)), 3.0),
+        story.listed(ShardFilter::AtTimestamp(story.at(0.5))),
         [0, 1]
     );
 }
@@ -121,12 +115,7 @@ fn shards_that_were_never_open_are_not_listed() {
     catalog.begin_operations("s");
     let stream = catalog.stream("s");
     assert_eq!(stream.shards.len(), 3);
-    assert_eq!(
-        ShardFilter::FromTrimHorizon
-            .shards(stream, catalog.now)
-            .count(),
-        1
-    );
+    assert_eq!(ShardFilter::FromTrimHorizon.shards(stream).count(), 1);
 }
 
 #[test]
@@ -141,16 +130,13 @@ fn an_expired_shard_leaves_its_children_without_a_parent() {
             shard: shard(0),
         })
         .unwrap();
-    assert_eq!(
-        story.listed(ShardFilter::FromTrimHorizon, 3.0),
-        [1, 2, 3, 4]
-    );
+    assert_eq!(story.listed(ShardFilter::FromTrimHorizon), [1, 2, 3, 4]);
     // A time before the trim horizon is replaced by the trim horizon.
     for filter in [
         ShardFilter::AtTrimHorizon,
         ShardFilter::AtTimestamp(story.at(0.5)),
     ] {
-        assert_eq!(story.listed(filter, 3.0), [1, 2, 3], "{filter:?}");
+        assert_eq!(story.listed(filter), [1, 2, 3], "{filter:?}");
     }
 }
 
@@ -261,7 +247,7 @@ proptest! {
             catalog.scale("s", target);
         }
         let filter = ShardFilter::AtTimestamp(start.plus(Duration::from_millis(ask_ms)));
-        let open = filter.shards(catalog.stream("s"), catalog.now).map(|shard| (shard.range, shard.id));
+        let open = filter.shards(catalog.stream("s")).map(|shard| (shard.range, shard.id));
         prop_assert!(OpenShards::new(open).is_ok());
     }
 }

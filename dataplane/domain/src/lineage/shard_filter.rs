@@ -29,7 +29,7 @@ pub enum ShardFilter {
 
 impl ShardFilter {
     /// The selected shards of a stream, in the order of their IDs.
-    pub fn shards(self, stream: &Stream, _now: Timestamp) -> impl Iterator<Item = &Arc<Shard>> {
+    pub fn shards(self, stream: &Stream) -> impl Iterator<Item = &Arc<Shard>> {
         // A reader that starts at these shards and follows their children gets every record from `time` on.
         let is_first_at = move |shard: &Shard, time| {
             let mut parents = shard.parents().filter_map(|id| stream.shards.get(&id));

@@ -140,7 +140,7 @@ pub(crate) fn execute(
         )
     };
     let mut rest = filter
-        .shards(&stream, services.now())
+        .shards(&stream)
         .filter(|shard| after.is_none_or(|after| shard.id > after));
     let shown: Vec<_> = rest
         .by_ref()

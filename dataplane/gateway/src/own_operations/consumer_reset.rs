@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use super::consumers::unavailable;
 use super::parse;
 use crate::aws_services::{check_table, send_to_tables};
+use crate::request::checkpoint::number_before;
 use crate::request::errors::invalid_argument;
 use crate::request::position::read_error;
 use crate::services::Services;
@@ -96,7 +97,7 @@ async fn new_leases(
         Position::Timestamp(time) => ShardFilter::AtTimestamp(Timestamp::from_millis(time)),
     };
     let mut items = Vec::new();
-    for shard in filter.shards(stream, now) {
+    for shard in filter.shards(stream) {
         let from = match position {
             Position::TrimHorizon => ReadFrom::TrimHorizon,
             Position::Latest => ReadFrom::Latest,
@@ -108,29 +109,10 @@ async fn new_leases(
             let what = "cannot find the new position of a consumer";
             read_error(services, (stream, shard), &failed, what)
         })?;
-        let checkpoint = checkpoint(services, stream, shard, position.ordinal).await;
+        let checkpoint = number_before(services, (stream, shard), position.ordinal).await;
         items.push(item(application, shard, &checkpoint, now));
     }
     Ok(items)
-}
-
-/// The checkpoint of a consumer that has processed all records before `next_ordinal`.
-async fn checkpoint(
-    services: &Services,
-    stream: &Stream,
-    shard: &Shard,
-    next_ordinal: u64,
-) -> SequenceNumber {
-    let Some(last) = next_ordinal.checked_sub(1) else {
-        return shard.starting_sequence_number();
-    };
-    let unread = services
-        .shards
-        .unread(stream, shard, last, Timestamp::EPOCH);
-    // If the record has expired, any later time is as good.
-    let arrival = unread.await.ok().and_then(|unread| unread.oldest_arrival);
-    let arrival = arrival.unwrap_or_else(|| services.now());
-    SequenceNumber::record(shard.created, shard.id, last, arrival)
 }
 
 /// A lease without an owner, as the library stores it.

@@ -43,8 +43,12 @@ def test_bill_of_materials_lists_what_is_linked(package):
 
 def test_image_has_the_licences_of_its_libraries(package):
     with tarfile.open(package("anabranch-*-image-*.tar")) as image:
-        (manifest,) = json.load(image.extractfile("manifest.json"))
-        with tarfile.open(fileobj=image.extractfile(manifest["Layers"][-1])) as layer:
+
+        def blob(descriptor):
+            return image.extractfile("blobs/" + descriptor["digest"].replace(":", "/"))
+
+        (manifest,) = json.load(image.extractfile("index.json"))["manifests"]
+        with tarfile.open(fileobj=blob(json.load(blob(manifest))["layers"][-1])) as layer:
             assert b"preact" in layer.extractfile("usr/share/doc/anabranch/THIRD-PARTY-LICENSES").read()
 
 

@@ -11,6 +11,7 @@
 mod addresses;
 mod appends;
 mod client;
+mod clocks;
 mod error;
 mod key_file;
 mod known_addresses;
@@ -35,6 +36,7 @@ mod tuning;
 
 pub use addresses::PodAddresses;
 pub use client::{AppendResult, Attempt, Freshness, Reader, ShardClient, ShardTraffic};
+pub use clocks::ClockProblem;
 pub use error::{AppendError, ReadError, Retry};
 pub use key_file::KeyFile;
 pub use known_addresses::KnownAddresses;

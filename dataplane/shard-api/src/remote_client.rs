@@ -483,6 +483,10 @@ impl ShardClient for RemoteShards {
         self.history_of(shards, resolution, since).await
     }
 
+    async fn clock_problems(&self) -> Vec<crate::ClockProblem> {
+        self.pod_clock_problems().await
+    }
+
     async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels {
         self.pod_levels(catalog).await
     }

@@ -9,8 +9,8 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{HighWatermark, LoadPeriod, Resolution, ShardUid, Timestamp};
 use anabranch_shard_api::{
-    Append, AppendResult, Attempt, Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader,
-    ReplicaSelector, Resume, ShardClient, ShardRef, Unread,
+    Append, AppendResult, Attempt, ClockProblem, Freshness, ReadBatch, ReadError, ReadFrom,
+    ReadLimits, Reader, ReplicaSelector, Resume, ShardClient, ShardRef, Unread,
 };
 use tokio::time::Instant;
 
@@ -114,6 +114,16 @@ impl ShardClient for ServedShards {
         histories
             .filter(|(_, periods)| !periods.is_empty())
             .collect()
+    }
+
+    async fn clock_problems(&self) -> Vec<ClockProblem> {
+        let doubts = self.registry.clock().doubt().into_iter();
+        let problems = doubts.map(|doubt| ClockProblem {
+            pod: None,
+            text: doubt.to_string(),
+            advice: doubt.advice().to_owned(),
+        });
+        problems.collect()
     }
 
     async fn feature_levels(&self, _: &Snapshot) -> PodLevels {

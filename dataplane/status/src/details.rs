@@ -25,7 +25,11 @@ pub async fn describe_stream(
     let lags: Vec<_> = readers.lags.iter().collect();
     let consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
-    let (status, problems) = status(sources, stream, &histories, &shards, &consumers, &pipes).await;
+    let clocks = sources.shards.clock_problems().await;
+    let (status, problems) = status(
+        sources, stream, &histories, &shards, &consumers, &pipes, &clocks,
+    )
+    .await;
     let scaling = sources.catalog.scaling(stream);
     let may_read = allowed.iter().any(|it| it == Action::GetRecords.name());
     let hottest_keys = hottest_keys(sources, stream, &shards, may_read).await;

@@ -7,6 +7,7 @@
 //! **Invariant:** this crate only reads. The console and `anabranch status` show the same sentences, because both come from
 //! here.
 
+mod clocks;
 mod details;
 mod health;
 mod history;

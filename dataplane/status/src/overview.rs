@@ -7,6 +7,7 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind, ShardLag};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{LoadPeriod, Resolution, ShardUid};
+use anabranch_shard_api::ClockProblem;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
@@ -35,6 +36,7 @@ pub async fn list_streams(
     let histories = recent_histories(sources, streams).await;
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
+    let clocks = &sources.shards.clock_problems().await;
     let (histories, lags, pipes) = (&histories, &lags, &pipes);
     let statuses = streams.iter().map(|stream| {
         let status = async move {
@@ -42,9 +44,11 @@ pub async fn list_streams(
             let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
             let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice));
             let shards = shards(sources, stream, histories);
-            status(sources, stream, histories, &shards, &consumers, &pipes)
-                .await
-                .0
+            status(
+                sources, stream, histories, &shards, &consumers, &pipes, clocks,
+            )
+            .await
+            .0
         };
         status.boxed()
     });
@@ -113,6 +117,7 @@ pub(crate) async fn status(
     shards: &[ShardStatus],
     consumers: &[Consumer],
     pipes: &[Pipe],
+    clocks: &[ClockProblem],
 ) -> (StreamStatus, Vec<Problem>) {
     let periods = stream.shards.values();
     let periods = periods.filter_map(|shard| histories.get(&shard.uid));
@@ -134,7 +139,9 @@ pub(crate) async fn status(
         consumers,
         pipes,
     };
-    let problems = problems(&facts);
+    let mut problems = problems(&facts);
+    problems.extend(crate::clocks::problems(stream, clocks));
+    problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
     let worst = consumers.iter().filter_map(|it| Some((it, it.lag?)));
     let worst = worst.max_by_key(|(_, lag)| (lag.seconds, lag.records));
     let has_unknown_lag = unknown_lag(&facts).is_some();

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::retention::CLOCK_SKEW_MAX;
 use crate::{LoadCounts, Timestamp};
 
 /// The length of the periods of a history.
@@ -133,6 +134,13 @@ impl LoadHistory {
     pub fn add(&mut self, time: Timestamp, counts: LoadCounts) {
         for (resolution, periods) in Resolution::ALL.into_iter().zip(&mut self.levels) {
             let start = resolution.start_of(time);
+            // Periods from a clock that was ahead would collect all traffic until their time comes.
+            while periods
+                .back()
+                .is_some_and(|it| it.start > time.plus(CLOCK_SKEW_MAX))
+            {
+                periods.pop_back();
+            }
             match periods.back_mut() {
                 // After the clock went back, the traffic belongs to the newest period.
                 Some(newest) if newest.start >= start => newest.counts += counts,
@@ -192,6 +200,16 @@ mod tests {
         }
         let kept: usize = history.levels.iter().map(VecDeque::len).sum();
         assert!(kept <= 180 + 360 + 144 + 168 + 4, "{kept}");
+    }
+
+    #[test]
+    fn traffic_has_its_own_time_again_after_a_clock_that_was_far_ahead() {
+        let mut history = LoadHistory::default();
+        history.add(START.plus(Duration::from_hours(3)), bytes(1));
+        history.add(START, bytes(2));
+        let periods = history.periods(Resolution::FiveSeconds, Timestamp::EPOCH);
+        let periods: Vec<_> = periods.map(|it| (it.start, it.counts)).collect();
+        assert_eq!(periods, [(START, bytes(2))]);
     }
 
     #[test]

@@ -45,7 +45,20 @@ impl RecentUses {
         Self(uses)
     }
 
+    /// A use far in the future is from a wrong clock, and would count until that date.
     fn is_recent(used: Timestamp, now: Timestamp) -> bool {
-        now.saturating_since(used) < Self::WINDOW
+        now.saturating_since(used).max(used.saturating_since(now)) < Self::WINDOW
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_use_from_a_clock_that_was_far_ahead_does_not_count() {
+        let hours = [90, 101, 9_000].map(|hour| Timestamp::from_secs(hour * 3_600));
+        let uses = RecentUses::from_times(hours.to_vec());
+        assert_eq!(uses.count_at(Timestamp::from_secs(100 * 3_600)), 2);
     }
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::Timestamp;
+use crate::retention::CLOCK_SKEW_MAX;
 
 /// Weights halve in this time. It is long enough for a shard with only a few writes per second, and short enough to
 /// follow a moving load within a minute.
@@ -31,6 +32,12 @@ impl Decay {
 
     /// Advances the time to `now`. Returns a factor if all stored weights must be scaled.
     pub(super) fn advance(&mut self, now: Timestamp) -> Option<f64> {
+        // The clock was ahead. Nothing would decay until it reaches that time again.
+        if self.latest > now.plus(CLOCK_SKEW_MAX) {
+            let factor = self.factor_at(self.latest);
+            *self = Self::new(now);
+            return Some(factor);
+        }
         if now <= self.latest {
             return None;
         }

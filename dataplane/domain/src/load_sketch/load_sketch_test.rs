@@ -249,9 +249,15 @@ fn invalid_weights_and_keys_outside_the_range_are_ignored() {
     sketch.add(key(21), 1.0, START);
     assert!(sketch.weight(START).abs() < f64::EPSILON);
     assert!(sketch.cuts(4).is_empty() && sketch.heavy_keys().is_empty());
-    sketch.add(key(15), 1.0, Timestamp::EPOCH);
+    sketch.add(key(15), 1.0, START.minus(Duration::from_mins(1)));
     assert!(
         (sketch.weight(START) - 1.0).abs() < f64::EPSILON,
         "a clock that goes back does not change the time"
+    );
+    sketch.add(key(15), 1.0, Timestamp::EPOCH);
+    let after_half_life = sketch.weight(Timestamp::from_secs(30));
+    assert!(
+        (after_half_life - 1.0).abs() < ROUNDING,
+        "unless it was far ahead"
     );
 }

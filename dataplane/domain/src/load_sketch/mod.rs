@@ -94,7 +94,7 @@ impl LoadSketch {
     }
 
     /// Adds `weight` (for example bytes) at `key`. Ignores keys outside of the range and weights that are not positive
-    /// and finite. If the clock goes back, the time stays the same.
+    /// and finite. If the clock goes back a little, the time stays the same.
     pub fn add(&mut self, key: HashKey, weight: f64, now: Timestamp) {
         if !self.range.contains(key) || !weight.is_finite() || weight <= 0.0 {
             return;

@@ -7,8 +7,9 @@ use anabranch_domain::retention::CLOCK_SKEW_MAX;
 
 use super::{ClockDoubt, ClockHistory, TOLERANCE, agree, distance};
 
-/// How long a jump must last before it is followed. A shorter one leaves no trace in arrival times.
-const SETTLING_TIME: Duration = Duration::from_mins(1);
+/// How long a jump must last before it is followed. A shorter one leaves no trace in stored times. If the jump is right,
+/// arrival times are too early for this long.
+const SETTLING_TIME: Duration = Duration::from_secs(10);
 /// The same for a large jump back. Following a wrong one would make `AT_TIMESTAMP` miss earlier records.
 const SETTLING_TIME_BACK: Duration = Duration::from_hours(24);
 
@@ -91,6 +92,8 @@ impl Guard {
             let undoes_jump = (low.minus(TOLERANCE)..=high.plus(TOLERANCE)).contains(&wall);
             let settling_time = if wall.plus(CLOCK_SKEW_MAX) < expected {
                 SETTLING_TIME_BACK
+            } else if (expected..=expected.plus(CLOCK_SKEW_MAX)).contains(&wall) {
+                Duration::ZERO
             } else {
                 SETTLING_TIME
             };

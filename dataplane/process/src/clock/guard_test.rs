@@ -58,14 +58,23 @@ fn a_short_jump_in_either_direction_leaves_no_trace() {
     for wrong in [START.plus(HOUR), START.plus(YEAR), START.minus(YEAR)] {
         let mut machine = Machine::new();
         machine.set(wrong);
-        machine.run(30 * SECOND);
-        let right = START.plus(30 * SECOND);
+        machine.run(5 * SECOND);
+        let right = START.plus(5 * SECOND);
         assert_eq!(machine.guard.now(), right);
         assert!(machine.guard.doubt().is_some() && machine.guard.earliest() <= right);
         machine.set(right);
         assert_eq!(machine.guard.horizon(DAY), right.minus(DAY));
         assert_eq!(machine.guard.doubt(), None);
     }
+}
+
+#[test]
+fn a_small_jump_ahead_is_followed_at_once_and_makes_nothing_older() {
+    let mut machine = Machine::new();
+    machine.set(START.plus(5 * MINUTE));
+    assert_eq!(machine.guard.now(), machine.wall);
+    assert_eq!(machine.guard.horizon(DAY), START.minus(DAY));
+    assert_eq!(machine.guard.doubt(), None);
 }
 
 #[test]

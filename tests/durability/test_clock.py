@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import subprocess
 import time
 from pathlib import Path
 
@@ -11,18 +12,54 @@ import pytest
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 from harness.load import Load, verify
-from harness.server import Server
+from harness.server import Server, binary
 
 SHARD = "shardId-000000000000"
 
 
 @pytest.fixture
 def clock(server) -> Clock:
-    server.extra_args += ["--retention-interval", "1s"]
+    server.extra_args += ["--retention-interval", "200ms"]
     clock = Clock(server.scratch / "clock")
     server.env = clock.environment()
     server.start()
     return clock
+
+
+def restart_at(server, clock, offset: str, *flags: str) -> None:
+    server.stop()
+    clock.set(offset)
+    usual = server.extra_args
+    server.extra_args = [*usual, *flags]
+    server.start()
+    server.extra_args = usual
+
+
+def put(kinesis, stream: str, *texts: str) -> None:
+    for text in texts:
+        kinesis.put_record(StreamName=stream, PartitionKey="a", Data=text.encode())
+
+
+def texts(records: list[dict]) -> list[str]:
+    return [record["Data"].decode() for record in records]
+
+
+def stored(kinesis, stream: str) -> list[str]:
+    return texts(k.read_all(kinesis, stream, SHARD))
+
+
+def split(kinesis, stream: str) -> None:
+    kinesis.split_shard(StreamName=stream, ShardToSplit=SHARD, NewStartingHashKey=str(2**127))
+    k.wait_active(kinesis, stream)
+
+
+def wait_for_doubt(server, reason: str, *, is_there: bool = True) -> None:
+    prefix = f'anabranch_clock_doubt_seconds{{reason="{reason}"}} '
+
+    def seconds() -> float:
+        return next(float(line.removeprefix(prefix)) for line in server.metrics().splitlines() if line.startswith(prefix))
+
+    k.eventually(lambda: (seconds() > 0) == is_there, what=f"the metric of {reason}")
 
 
 def used_mib(directory: Path) -> float:
@@ -72,17 +109,10 @@ def test_records_expire_and_their_space_comes_back(server, clock, new_stream):
         kinesis.put_records(StreamName=stream, Records=[{"PartitionKey": "a", "Data": data}] * 8)
     full = used_mib(server.data_dir)
     assert full > 100
-    clock.set("+23h")
+    restart_at(server, clock, "+23h", "--trust-clock")
     kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"young")
     assert len(kinesis.get_records(ShardIterator=k.iterator(kinesis, stream), Limit=1)["Records"][0]["Data"]) == 500_000
-    clock.set("+86700s")
-    k.eventually(
-        lambda: kinesis.get_records(ShardIterator=k.iterator(kinesis, stream), Limit=1)["Records"][0]["Data"] == b"young",
-        what="the old records expired",
-    )
-    # What is hidden at once is deleted by a clock that a start trusts and a jump does not.
-    server.restart()
-    kinesis = k.client(server)
+    restart_at(server, clock, "+86700s", "--trust-clock")
     k.eventually(lambda: used_mib(server.data_dir) < full - 90, seconds=60, what="the space came back to the file system")
     server.kill()
     server.start()
@@ -92,46 +122,101 @@ def test_records_expire_and_their_space_comes_back(server, clock, new_stream):
 
 
 @needs_faketime
-def test_a_jump_ahead_that_is_taken_back_deletes_nothing(server, clock, new_stream):
+@pytest.mark.parametrize("jump", ["+25h", "+400d"])
+def test_a_jump_ahead_under_a_reader_skips_nothing_and_leaves_no_trace(server, clock, new_stream, jump):
     kinesis = k.client(server)
     stream = new_stream(server, 1)
-    kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d")
-    clock.set("+400d")
-    time.sleep(4)
-    clock.set("+0")
-    assert len(k.read_all(kinesis, stream, SHARD)) == 1
-    server.restart()
-    assert len(k.read_all(k.client(server), stream, SHARD)) == 1
-
-
-@needs_faketime
-def test_a_longer_retention_keeps_them(server, clock, new_stream):
-    kinesis = k.client(server)
-    stream = new_stream(server, 1)
-    kinesis.increase_stream_retention_period(StreamName=stream, RetentionPeriodHours=48)
-    k.wait_active(kinesis, stream)
-    kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d")
-    clock.set("+25h")
-    server.restart()
-    time.sleep(3)
-    assert len(k.read_all(k.client(server), stream, SHARD)) == 1
-    clock.set("+49h")
-    k.eventually(lambda: k.read_all(k.client(server), stream, SHARD) == [], what="the record expired")
-
-
-@needs_faketime
-def test_a_closed_shard_expires_with_its_last_record(server, clock, new_stream):
-    kinesis = k.client(server)
-    stream = new_stream(server, 1)
-    kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d")
-    kinesis.split_shard(StreamName=stream, ShardToSplit=SHARD, NewStartingHashKey=str(2**127))
-    k.wait_active(kinesis, stream)
+    put(kinesis, stream, "a", "b")
+    clock.set(jump)
+    wait_for_doubt(server, "ahead")
+    page = kinesis.get_records(ShardIterator=k.iterator(kinesis, stream), Limit=1)
+    put(kinesis, stream, "c")
+    split(kinesis, stream)
     assert len(k.shards(kinesis, stream)) == 3
-    clock.set("+25h")
-    server.restart()
+    clock.set("+0")
+    rest = kinesis.get_records(ShardIterator=page["NextShardIterator"])["Records"]
+    assert texts(page["Records"] + rest) == ["a", "b", "c"]
+    assert rest[-1]["ApproximateArrivalTimestamp"].timestamp() < time.time() + 60
+    wait_for_doubt(server, "ahead", is_there=False)
+
+
+@needs_faketime
+@pytest.mark.parametrize("has_history", [True, False])
+def test_a_start_a_year_ahead_deletes_nothing_and_its_damage_ends(server, clock, new_stream, has_history):
     kinesis = k.client(server)
-    k.eventually(lambda: len(k.shards(kinesis, stream)) == 2, what="the parent expired")
-    k.assert_tiles(k.open_shards(kinesis, stream))
+    stream, closed = new_stream(server, 1), new_stream(server, 1)
+    put(kinesis, stream, "before")
+    put(kinesis, closed, "parent")
+    split(kinesis, closed)
+    server.stop()
+    if not has_history:
+        (server.data_dir / "clock.json").unlink()
+    restart_at(server, clock, "+365d")
+    wait_for_doubt(server, "ahead")
+    assert "the system clock may be wrong" in server.log()
+    keys = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_REGION": "us-east-1"}
+    status = subprocess.run([binary(), "status", "--endpoint-url", server.endpoint], env=keys, capture_output=True, text=True)
+    assert "The clock has jumped 365 days ahead" in status.stdout, status.stderr
+    put(kinesis, stream, "meanwhile")
+    assert (stored(kinesis, stream), stored(kinesis, closed)) == (["before", "meanwhile"], ["parent"])
+
+    restart_at(server, clock, "+0")
+    wait_for_doubt(server, "ahead", is_there=False)
+    put(kinesis, stream, "after")
+    time.sleep(0.01)
+    put(kinesis, stream, "last")
+    records = k.read_all(kinesis, stream, SHARD)
+    assert (texts(records), stored(kinesis, closed)) == (["before", "meanwhile", "after", "last"], ["parent"])
+    numbers = [int(record["SequenceNumber"]) for record in records]
+    assert numbers == sorted(numbers)
+    position = k.iterator(kinesis, stream, kind="AT_TIMESTAMP", Timestamp=records[-1]["ApproximateArrivalTimestamp"])
+    assert texts(kinesis.get_records(ShardIterator=position)["Records"]) == ["last"]
+
+    restart_at(server, clock, "+25h", "--trust-clock")
+    k.eventually(lambda: stored(kinesis, stream) == [], what="all records expired")
+
+
+@needs_faketime
+def test_a_start_two_days_ahead_that_is_corrected_within_the_wait_skips_nothing(server, clock, new_stream):
+    kinesis = k.client(server)
+    stream = new_stream(server, 1)
+    put(kinesis, stream, "a")
+    server.extra_args = []
+    restart_at(server, clock, "+2d")
+    wait_for_doubt(server, "stopped")
+    k.eventually(lambda: stored(kinesis, stream) == [], what="the record is withheld")
+    page = kinesis.get_records(ShardIterator=k.iterator(kinesis, stream))
+    clock.set("+0")
+    put(kinesis, stream, "b")
+    assert texts(kinesis.get_records(ShardIterator=page["NextShardIterator"])["Records"]) == ["a", "b"]
+    wait_for_doubt(server, "stopped", is_there=False)
+
+
+@needs_faketime
+def test_a_stop_counts_after_the_wait_and_what_has_expired_stays_expired(server, clock, new_stream):
+    kinesis = k.client(server)
+    closed, raised, longer = (new_stream(server, 1) for _ in range(3))
+    kinesis.increase_stream_retention_period(StreamName=longer, RetentionPeriodHours=48)
+    for stream in (closed, raised, longer):
+        put(kinesis, stream, "a")
+    split(kinesis, closed)
+    restart_at(server, clock, "+25h")
+    k.eventually(lambda: stored(kinesis, raised) == [], what="the record is withheld")
+    kinesis.increase_stream_retention_period(StreamName=raised, RetentionPeriodHours=48)
+    k.eventually(lambda: len(k.shards(kinesis, closed)) == 2, what="the parent expired")
+    k.assert_tiles(k.open_shards(kinesis, closed))
+    put(kinesis, raised, "b")
+    k.eventually(lambda: stored(kinesis, raised) == ["b"], what="the record expired")
+    assert stored(kinesis, longer) == ["a"]
+
+    server.extra_args = []
+    server.restart()
+    kinesis.decrease_stream_retention_period(StreamName=longer, RetentionPeriodHours=24)
+    k.eventually(lambda: stored(kinesis, longer) == [], seconds=30, what="a shorter retention applies before the next round")
+    kinesis.increase_stream_retention_period(StreamName=longer, RetentionPeriodHours=48)
+    restart_at(server, clock, "+0")
+    wait_for_doubt(server, "behind")
+    assert (stored(kinesis, longer), stored(kinesis, raised)) == ([], ["b"])
 
 
 @needs_faketime
@@ -163,8 +248,8 @@ def test_arrival_times_never_go_back_and_numbers_grow(server, clock, new_stream,
 def test_at_timestamp_finds_its_place_after_a_jump(server, clock, new_stream):
     kinesis = k.client(server)
     stream = new_stream(server, 1)
-    for step, offset in enumerate(["+0", "+1h", "-1h", "+2h"]):
-        clock.set(offset)
+    for step, offset in enumerate(["+0", "+10m", "+0", "+2h"]):
+        restart_at(server, clock, offset)
         kinesis.put_record(StreamName=stream, PartitionKey="a", Data=str(step).encode())
     records = k.read_all(kinesis, stream, SHARD, at_least=4)
     arrivals = [record["ApproximateArrivalTimestamp"] for record in records]

@@ -152,6 +152,16 @@ fn run(command: Command) -> Result<Outcome, Failure> {
     }
 }
 
+/// The options of `anabranch standalone` with these flags.
+#[cfg(test)]
+pub(crate) fn standalone_options(flags: &[&str]) -> crate::standalone::StandaloneOptions {
+    let line = ["anabranch", "standalone"].iter().chain(flags);
+    match Cli::try_parse_from(line).expect("valid flags").command {
+        Command::Standalone(args) => args.into_options().expect("valid settings"),
+        _ => unreachable!("the command is named above"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,8 @@ pub(crate) mod assemble;
 pub(crate) mod clock;
 pub(crate) mod limits;
 mod migrating;
+#[cfg(test)]
+mod model_test;
 pub(crate) mod options;
 pub(crate) mod retention;
 pub(crate) mod scrubbing;

@@ -229,6 +229,13 @@ impl Reader {
                 item: None,
             };
             match document {
+                // A failed export leaves an empty file.
+                Ok(_) if text.trim().is_empty() => {
+                    let kind = String::new();
+                    self.manifests
+                        .skipped
+                        .push(SkippedDocument { location, kind });
+                }
                 Ok(document) => self.read_document(document, location)?,
                 Err(reason) => return Err(ManifestError::Document { location, reason }),
             }

@@ -149,6 +149,7 @@ fn what_is_no_manifest_is_reported_and_stops_nothing() {
         [directory.path().join("orders.yaml.txt")]
     );
     assert_eq!(manifests.skipped.len(), 1);
+    assert_eq!(read("\n").expect("empty").skipped.len(), 1);
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     file.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max {
-        let reason = format!("the file is larger than {} KiB", bytes_max >> 10);
+        let reason = format!("the file is larger than {} MiB", bytes_max >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
     }
     Ok(bytes)
@@ -140,10 +140,13 @@ mod tests {
     #[test]
     fn a_file_above_the_limit_is_rejected_and_not_cut_off() {
         let file = tempfile::NamedTempFile::new().expect("a file");
-        std::fs::write(&file, "a".repeat(2048)).expect("written");
-        assert_eq!(read_text(file.path(), 2048).expect("fits").len(), 2048);
-        let error = read_text(file.path(), 1024).expect_err("too large");
-        assert_eq!(error.to_string(), "the file is larger than 1 KiB");
+        std::fs::write(&file, "a".repeat(2 << 20)).expect("written");
+        assert_eq!(
+            read_text(file.path(), 2 << 20).expect("fits").len(),
+            2 << 20
+        );
+        let error = read_text(file.path(), 1 << 20).expect_err("too large");
+        assert_eq!(error.to_string(), "the file is larger than 1 MiB");
     }
 
     #[test]

@@ -32,7 +32,10 @@ impl<'a> Yaml<'a> {
         let first = match first {
             Ok(first) => first,
             // A `Value` cannot hold an integer of 20 digits, which a field for text accepts.
-            Err(_) if !text.contains(MERGE_KEY) => return Ok(serde_yaml::from_str(&yaml.0)?),
+            Err(_) if !text.contains(MERGE_KEY) => {
+                return serde_yaml::from_str(&yaml.0)
+                    .map_err(|error| YamlError::in_text(&error, text));
+            }
             Err(error) => return Err(error),
         };
         match documents.next().transpose()? {
@@ -46,8 +49,10 @@ impl<'a> Yaml<'a> {
         // A `Deserializer` is used up by the value, and only it knows the lines. So the text is parsed twice.
         let pairs = Deserializer::from_str(&self.0).zip(Deserializer::from_str(&self.0));
         pairs.map(|(first, second)| {
-            let mut value = Value::deserialize(first)?;
-            let source = (!merge(&mut value)?).then_some(second);
+            let text = &*self.0;
+            let value = Value::deserialize(first);
+            let mut value = value.map_err(|error| YamlError::in_text(&error, text))?;
+            let source = (!merge(&mut value)?).then_some((second, text));
             Ok(Document { value, source })
         })
     }
@@ -56,8 +61,8 @@ impl<'a> Yaml<'a> {
 /// One document of a file, or a part of one.
 pub struct Document<'a> {
     value: Value,
-    /// `None` if the value does not stand in the file in this form.
-    source: Option<Deserializer<'a>>,
+    /// With the whole text. `None` if the value does not stand there in this form.
+    source: Option<(Deserializer<'a>, &'a str)>,
 }
 
 impl Document<'_> {
@@ -77,8 +82,8 @@ impl Document<'_> {
     }
 
     pub fn parse<T: DeserializeOwned>(self) -> Result<T, YamlError> {
-        if let Some(source) = self.source {
-            return Ok(T::deserialize(source)?);
+        if let Some((source, text)) = self.source {
+            return T::deserialize(source).map_err(|error| YamlError::in_text(&error, text));
         }
         // Only errors from text name the field. The result does not come from that text, where `1.10` has become `1.1`.
         let text = serde_yaml::to_string(&self.value)?;
@@ -185,6 +190,20 @@ mod tests {
         let values: Vec<serde_json::Value> = values.collect::<Result<_, _>>().expect("JSON");
         let first = json!({ "a": "🌊 \\ud83c ü/" });
         assert_eq!(values, [first, json!({ "a": 2 }), json!({ "a": 3 })]);
+    }
+
+    #[test]
+    fn an_error_names_a_cause_that_is_hard_to_see() {
+        for (text, cause) in [
+            ("a: 1\nb:\n\tc: 2", "line 3 is indented with a tab"),
+            ("a:\u{a0}1\nb: 2", "line 1 has a no-break space"),
+            ("a:\u{a0}1", "line 1 has a no-break space"),
+            ("```yaml\na: 1\n```", "line 1 is a code fence"),
+            ("// Saved\n{\"a\": 1}", "line 1 is a comment"),
+        ] {
+            let error = Yaml::parse::<BTreeMap<String, u32>>(text).expect_err(text);
+            assert!(error.to_string().contains(cause), "{error}");
+        }
     }
 
     #[test]

@@ -26,6 +26,19 @@ impl From<serde_yaml::Error> for YamlError {
 }
 
 impl YamlError {
+    /// Adds the probable cause, if it is one that an editor does not show or that comes from copying. The parser notices some
+    /// of them one line later.
+    pub(crate) fn in_text(error: &serde_yaml::Error, text: &str) -> Self {
+        let last = error.location().map_or(1, |at| at.line());
+        let mut lines = (1..)
+            .zip(text.lines())
+            .take(last)
+            .skip(last.saturating_sub(2));
+        let cause =
+            lines.find_map(|(number, line)| Some(format!("; line {number} {}", cause(line)?)));
+        Self::Invalid(format!("{error}{}", cause.unwrap_or_default()))
+    }
+
     /// Removes values that may contain a secret. With a missing quotation mark or line break, the name of a field can contain
     /// the rest of the line. With a missing colon, an entry becomes a string.
     #[must_use]
@@ -38,6 +51,22 @@ impl YamlError {
         let text = redact_value(&text, "string \"", "\", expected ");
         let text = redact_value(&text, "integer `", ", expected ");
         Self::Invalid(redact_value(&text, "floating point `", "`, expected "))
+    }
+}
+
+fn cause(line: &str) -> Option<&'static str> {
+    let content = line.trim_start();
+    if content.starts_with("```") {
+        Some("is a code fence of Markdown: remove it")
+    } else if content.starts_with("//") {
+        Some("is a comment of JavaScript: remove it")
+    } else if line.contains('\u{a0}') {
+        Some("has a no-break space: replace it with a space")
+    } else if line.trim_start_matches(' ').starts_with('\t') && !content.starts_with('"') {
+        // JSON, with its quoted names, may have tabs.
+        Some("is indented with a tab: use spaces")
+    } else {
+        None
     }
 }
 

@@ -31,6 +31,7 @@ pub(super) enum InvalidLine {
 pub(super) enum Warning {
     Blank,
     NoKey,
+    QuotedKey,
     ByteOrderMark,
     ZeroByte,
     CarriageReturn,
@@ -41,6 +42,9 @@ impl Warning {
         match self {
             Self::Blank => "a blank line is written as a record; --skip-blank leaves it out",
             Self::NoKey => "no key before a --key-separator, so the record gets a generated key",
+            Self::QuotedKey => {
+                "the key starts with a quotation mark, which is kept: put does not parse CSV"
+            }
             Self::ByteOrderMark => "a byte order mark within the input is written as it is",
             Self::ZeroByte => {
                 "a zero byte is written as it is; if the input is UTF-16, convert it with iconv"
@@ -115,8 +119,10 @@ impl<'a> Entries<'a> {
         if data.len() > DATA_BYTES_MAX {
             return Err(InvalidLine::TooLarge);
         }
-        if key.is_none() && self.args.key_separator.is_some() {
-            self.warn(Warning::NoKey);
+        match (&self.args.key_separator, &key) {
+            (Some(_), None) => self.warn(Warning::NoKey),
+            (Some(_), Some(key)) if key.starts_with('"') => self.warn(Warning::QuotedKey),
+            _ => {}
         }
         self.count += 1;
         let key = key.unwrap_or_else(|| format!("{:x}-{}", self.salt, self.count));
@@ -197,6 +203,7 @@ mod tests {
         for (line, data, warning) in [
             ("a;1", "a;1", Warning::NoKey),
             (",1", "1", Warning::NoKey),
+            ("\"a\",1", "1", Warning::QuotedKey),
             ("", "", Warning::Blank),
             ("\u{feff}a,1", "1", Warning::ByteOrderMark),
             ("a\0,\0", "\0", Warning::ZeroByte),

@@ -5,6 +5,8 @@ use std::io::IsTerminal;
 
 use anyhow::Context;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 /// Format and filter of log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,8 +46,47 @@ pub fn install(options: &LogOptions) -> anyhow::Result<()> {
         .with_writer(std::io::stderr);
     // Tests may call this several times in one process. The first subscriber stays.
     let _ = match options.format {
-        LogFormat::Text => builder.try_init(),
+        LogFormat::Text => builder.fmt_fields(EscapedFields).try_init(),
         LogFormat::Json => builder.json().try_init(),
     };
     Ok(())
+}
+
+/// Escapes control characters. Fields quote keys and the errors of targets, which must neither forge a line nor control a terminal.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut writer: Writer<'writer>,
+        fields: R,
+    ) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        text.chars().try_for_each(|character| {
+            if character.is_control() {
+                write!(writer, "{}", character.escape_default())
+            } else {
+                writer.write_char(character)
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_contains_no_control_characters() {
+        let log = tempfile::NamedTempFile::new().expect("a file");
+        let builder = tracing_subscriber::fmt().with_ansi(false);
+        let builder = builder.with_writer(log.reopen().expect("open"));
+        let subscriber = builder.fmt_fields(EscapedFields).finish();
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::warn!(key = %"a\u{1b}[2J\nb", "rejected");
+        });
+        let line = std::fs::read_to_string(&log).expect("text");
+        assert!(line.ends_with("rejected key=a\\u{1b}[2J\\nb\n"), "{line}");
+    }
 }

@@ -24,6 +24,8 @@ mod environment;
 mod files;
 mod filter;
 mod function;
+#[cfg(test)]
+mod fuzz_test;
 mod json;
 mod postgres;
 mod preview;

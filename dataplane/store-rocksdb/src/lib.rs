@@ -11,6 +11,8 @@ mod commit_thread;
 mod data_dir;
 mod fault;
 mod fsync_probe;
+#[cfg(test)]
+mod fuzz_test;
 mod health;
 mod index;
 mod index_rebuild;

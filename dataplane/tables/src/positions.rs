@@ -59,22 +59,11 @@ fn pipe_entry<T: DeserializeOwned>(name: &str, values: &Values) -> Option<T> {
     decode(name, &serde_json::from_slice(stored).ok()?).ok()
 }
 
-/// Stores the positions in `body`, and removes very old ones.
-pub(crate) fn store(body: &[u8], values: &Values, now: Timestamp) -> Result<Executed, StateError> {
+/// Stores the positions in `body`.
+pub(crate) fn store(body: &[u8]) -> Result<Executed, StateError> {
     let failed = |error: serde_json::Error| StateError::Failed(error.to_string());
     let positions: Vec<Lease> = serde_json::from_slice(body).map_err(failed)?;
-    let prefix = stored_keys::positions();
-    let stored = values.range(prefix.clone()..);
-    let stored = stored.take_while(|(key, _)| key.starts_with(&prefix));
-    let outdated = stored.filter(|(_, value)| {
-        let secs = position(value).and_then(|position| position.renewal.parse().ok());
-        secs.is_some_and(|secs| Timestamp::from_secs(secs) < now.minus(POSITION_AGE_MAX))
-    });
-    let removed = outdated.map(|(key, _)| Change {
-        key: key.clone(),
-        value: None,
-    });
-    let mut changes: Vec<_> = removed.collect();
+    let mut changes = Vec::new();
     for position in positions {
         changes.push(Change {
             key: stored_keys::position(&position.application, &position.key),
@@ -82,6 +71,20 @@ pub(crate) fn store(body: &[u8], values: &Values, now: Timestamp) -> Result<Exec
         });
     }
     Ok(executed(Bytes::new(), changes))
+}
+
+/// Removes very old positions.
+pub(crate) fn expire(values: &Values, now: Timestamp) -> impl Iterator<Item = Change> {
+    let stored = stored_keys::with_prefix(values, stored_keys::positions());
+    let stored = stored.filter(|(key, _)| stored_keys::parse(key) == Some(StoredKey::Position));
+    let outdated = stored.filter(move |(_, value)| {
+        let secs = position(value).and_then(|position| position.renewal.parse().ok());
+        secs.is_some_and(|secs| Timestamp::from_secs(secs) < now.minus(POSITION_AGE_MAX))
+    });
+    outdated.map(|(key, _)| Change {
+        key: key.clone(),
+        value: None,
+    })
 }
 
 /// `None` if the position is of another release. It is kept, and its consumer has no lag in this shard.

@@ -83,7 +83,7 @@ impl StateMachine for Tables {
         let body = &request.body;
         let executed = match request.operation.as_str() {
             LIST_LEASES => positions::leases(values),
-            STORE_POSITIONS => positions::store(body, values, now),
+            STORE_POSITIONS => positions::store(body),
             LIST_PIPE_STATE => Ok(pipe_state::list(body, values)),
             WRITE_PIPE_STATE => Ok(pipe_state::write(body, values, &self.sizes)),
             UPDATE_PIPE => Ok(pipe_state::update(body, values)),
@@ -112,6 +112,7 @@ impl StateMachine for Tables {
             }
         }
         changes.extend(self.tokens.expire(now));
+        changes.extend(positions::expire(values, now));
         self.sizes.add(&changes, values);
         changes
     }

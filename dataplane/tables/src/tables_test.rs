@@ -106,6 +106,17 @@ fn expired_items_make_room() {
 }
 
 #[test]
+fn a_position_expires_after_a_year() {
+    let mut state = State::new(1000);
+    let position = json!({ "application": "c", "key": "s", "checkpoint": "49", "renewal": state.now_secs.to_string(), "is_fan_out": true });
+    state.ok(anabranch_consumers::STORE_POSITIONS, &json!([position]));
+    state.wait(365 * 24 * 3600);
+    assert_eq!(state.values.len(), 1);
+    state.wait(1);
+    assert!(state.values.is_empty());
+}
+
+#[test]
 fn settings_without_an_effect_survive_a_restart() {
     let mut state = State::new(1000);
     let settings = json!({

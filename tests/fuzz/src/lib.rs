@@ -5,7 +5,9 @@ mod mutate;
 
 use std::collections::HashSet;
 use std::fmt::Debug;
+use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
+use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -111,7 +113,8 @@ impl Drop for Running<'_> {
 /// Ends the process if an input hangs. The input is in a file, which also outlives a stack overflow.
 struct Watchdog {
     progress: Sender<()>,
-    file: PathBuf,
+    path: PathBuf,
+    file: File,
 }
 
 impl Watchdog {
@@ -120,8 +123,9 @@ impl Watchdog {
             .name()
             .unwrap_or_default()
             .replace("::", "-");
-        let file = env::temp_dir().join(format!("anabranch-{}-{test}", std::process::id()));
-        println!("the current input is in {}", file.display());
+        let path = env::temp_dir().join(format!("anabranch-{}-{test}", std::process::id()));
+        println!("the current input is in {}", path.display());
+        let file = File::create(&path).expect("the temporary folder is writable");
         let (progress, progressed) = channel();
         thread::spawn(move || {
             let ended =
@@ -131,11 +135,19 @@ impl Watchdog {
                 std::process::abort();
             }
         });
-        Self { progress, file }
+        Self {
+            progress,
+            path,
+            file,
+        }
     }
 
     fn watch<T>(&self, input: &[u8], parse: impl FnOnce() -> T) -> T {
-        fs::write(&self.file, input).expect("the temporary folder is writable");
+        // Writing the file from scratch would wait for the disk.
+        let written = self.file.write_all_at(input, 0);
+        written
+            .and_then(|()| self.file.set_len(input.len().max(1) as u64))
+            .expect("the file is writable");
         self.progress.send(()).expect("the watchdog runs");
         let before = peak_memory_kib();
         let outcome = parse();
@@ -148,7 +160,7 @@ impl Watchdog {
 impl Drop for Watchdog {
     fn drop(&mut self) {
         if !thread::panicking() {
-            let _ = fs::remove_file(&self.file);
+            let _ = fs::remove_file(&self.path);
         }
     }
 }

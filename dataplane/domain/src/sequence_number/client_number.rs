@@ -140,8 +140,8 @@ impl ClientSequenceNumber {
     /// Detects the layout and reads the fields.
     pub(super) fn from_u192(number: U192) -> Result<Self, InvalidSequenceNumber> {
         let given = match number {
-            // Below 2^129.
-            U192 { high: 0 | 1, .. } => Self::from_v0(number),
+            // Between 2^124 and 2^129.
+            U192 { high: 0 | 1, .. } if number.hex_len() >= 32 => Self::from_v0(number),
             // Between 2^185 and 1.5 × 2^185: a 2 followed by 46 digits.
             U192 { high, low, .. } if high >> 56 == 2 => match low & 0xf {
                 1 => Self::from_v1(number),

@@ -100,6 +100,22 @@ fn fuzz_shard_iterators() {
 }
 
 #[test]
+fn fuzz_sequence_number_bytes() {
+    let examples = [
+        SequenceNumber::starting(NOW, ShardId::FIRST).to_bytes(),
+        [0; 24],
+    ];
+    fuzz(examples, &[], |input| {
+        let number = SequenceNumber::from_bytes(*input.first_chunk()?).ok()?;
+        assert_eq!(
+            SequenceNumber::from_bytes(number.to_bytes()).ok(),
+            Some(number)
+        );
+        Some(())
+    });
+}
+
+#[test]
 fn fuzz_load_sketches() {
     let range = HashKeyRange::new(HashKey::new(0), HashKey::new(u128::MAX));
     let mut sketch = LoadSketch::new(range.expect("a range"), NOW);

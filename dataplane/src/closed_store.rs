@@ -51,6 +51,7 @@ impl ClosedStore {
                 .reserve_bytes
                 .map_or(ReserveSize::Share, ReserveSize::Bytes),
             block_cache_bytes: usize::try_from(storage.block_cache_bytes).unwrap_or(usize::MAX),
+            direct_io: storage.direct_io,
             has_replicas: owner == Owner::ShardPod,
             observer: Some(Arc::new(metrics.clone())),
             ..RocksOptions::default()

@@ -143,10 +143,18 @@ pub(super) struct StorageArgs {
     #[arg(long, value_name = "SIZE", env = "ANABRANCH_BLOCK_CACHE_BYTES", default_value = "16MiB", value_parser = parse_bytes)]
     block_cache_bytes: u64,
 
-    /// Reserved disk space: below this much free space the server rejects writes, but still reads, trims and deletes.
+    /// Reserved disk space: below this much free space the server rejects puts, but still reads, trims, deletes and stores checkpoints.
     /// At least 128MiB [default: 5 % of the disk, between 256MiB and 1GiB]
     #[arg(long, value_name = "SIZE", env = "ANABRANCH_RESERVE_BYTES", value_parser = parse_bytes)]
     reserve_bytes: Option<u64>,
+
+    /// Write records through the page cache, for a file system on which direct I/O is slow or unreliable
+    #[arg(
+        long, value_name = "true|false", env = "ANABRANCH_NO_DIRECT_IO", default_value = "false",
+        default_missing_value = "true", num_args = 0..=1, require_equals = true, hide_possible_values = true,
+        value_parser = BoolishValueParser::new()
+    )]
+    no_direct_io: bool,
 
     /// How often to delete expired records
     #[arg(long, value_name = "TIME", env = "ANABRANCH_RETENTION_INTERVAL", default_value = "60s", value_parser = parse_duration)]
@@ -485,6 +493,7 @@ impl StorageArgs {
             tail_cache_bytes: self.tail_cache_bytes,
             block_cache_bytes: self.block_cache_bytes,
             reserve_bytes: self.reserve_bytes,
+            direct_io: !self.no_direct_io,
             retention_interval: self.retention_interval,
             downtime_max: self.downtime_max,
             trusts_clock: self.trust_clock,

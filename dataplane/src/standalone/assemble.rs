@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_catalog::{Catalog as _, LocalCatalog};
 use anabranch_consumers::ConsumerMetrics;
+use anabranch_crds::Manifests;
 use anabranch_domain::catalog::Account;
 use anabranch_domain::{AccountId, InitialState, Region};
 use anabranch_gateway::{Metrics, Services, Subscriptions};
@@ -46,7 +47,10 @@ pub(crate) struct Components {
 }
 
 /// Opens the data directory and builds all components.
-pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Components> {
+pub(super) async fn assemble(
+    options: &StandaloneOptions,
+    manifests: Option<&Manifests>,
+) -> anyhow::Result<Components> {
     let registry = Registry::new();
     let store_metrics = StoreMetrics::register(&registry)?;
     let account = account(&options.account_id, &options.region)?;
@@ -55,7 +59,7 @@ pub(super) async fn assemble(options: &StandaloneOptions) -> anyhow::Result<Comp
     // Up to the opening, a start that fails leaves the directory as it was.
     let closed =
         ClosedStore::inspect(directory, storage, &store_metrics, Owner::SingleServer).await?;
-    preflight::check_standalone(options, account.id, None).await?;
+    preflight::check_standalone(options, account.id, manifests).await?;
     LocalCatalog::open(closed.catalog(), Arc::new(SystemClock), account, limits)?;
     let (closed, found_keys) = read_keys(options, closed).await?;
     let store = open_and_answer_probes(closed, options.admin_listen).await?;

@@ -15,6 +15,8 @@ pub(crate) mod scrubbing;
 pub(crate) mod series_gc;
 pub(crate) mod serve;
 
+use std::pin::pin;
+
 use anabranch_catalog::manifests;
 use anabranch_crds::Manifests;
 use anabranch_process::{logging, stop_signal};
@@ -28,29 +30,46 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
     logging::install(&options.log)?;
     // Fail-points are active only if a test sets their two environment variables.
     anabranch_store::failpoints::arm_from_environment()?;
-    // Before the store is opened: a migration cannot be undone.
-    let manifests = options.manifests.as_deref().map(Manifests::read);
-    let manifests = manifests.transpose().context("read the manifests")?;
-    let components = assemble::assemble(&options).await.context("start")?;
-    let server = serve::RunningServer::start(&options, &components).await?;
-    if let Some(manifests) = &manifests {
-        apply_manifests(manifests, &components).await?;
-    }
-    let manifests = manifests.unwrap_or_default();
-    server.run_pipes(&options, &manifests).await?;
-    let desired_streams = manifests.streams;
-    if options.autoscaling {
-        server.autoscale(&options, &components, desired_streams.clone());
-    }
-    if !desired_streams.is_empty() {
-        server.apply_shard_settings(&components, desired_streams);
-    }
-    server.log_ready(&options);
-    let signal = stop_signal().await?;
+    // One listener for the whole run, so that no signal is missed. Process 1 of a container ignores a signal without one.
+    let mut signal = pin!(stop_signal());
+    let (components, server) = tokio::select! {
+        biased;
+        signal = &mut signal => {
+            info!(signal = signal?, "stopping before the start is complete");
+            return Ok(());
+        }
+        started = Box::pin(start(&options)) => started?,
+    };
+    let signal = signal.await?;
     info!(signal, "stopping");
     server.stop(&components, options.shutdown_grace).await;
     info!("stopped");
     Ok(())
+}
+
+async fn start(
+    options: &StandaloneOptions,
+) -> anyhow::Result<(assemble::Components, serve::RunningServer)> {
+    // Before the store is opened: a migration cannot be undone.
+    let manifests = options.manifests.as_deref().map(Manifests::read);
+    let manifests = manifests.transpose().context("read the manifests")?;
+    let components = assemble::assemble(options, manifests.as_ref()).await;
+    let components = components.context("start")?;
+    let server = serve::RunningServer::start(options, &components).await?;
+    if let Some(manifests) = &manifests {
+        apply_manifests(manifests, &components).await?;
+    }
+    let manifests = manifests.unwrap_or_default();
+    server.run_pipes(options, &manifests).await?;
+    let desired_streams = manifests.streams;
+    if options.autoscaling {
+        server.autoscale(options, &components, desired_streams.clone());
+    }
+    if !desired_streams.is_empty() {
+        server.apply_shard_settings(&components, desired_streams);
+    }
+    server.log_ready(options);
+    Ok((components, server))
 }
 
 /// Creates and updates the streams of the manifests.

@@ -188,6 +188,8 @@ pub struct StorageOptions {
     /// Bytes of free disk space below which writes are refused, so that trimming and deleting still work. `None`
     /// reserves 5 % of the disk, between 256 MiB and 1 GiB.
     pub reserve_bytes: Option<u64>,
+    /// Whether to write records with direct I/O.
+    pub direct_io: bool,
     /// How often to delete expired records.
     pub retention_interval: Duration,
     /// The longest stop that counts towards the age of records.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
-use anabranch_domain::{SequenceNumber, ShardId, StreamName, Timestamp, retention};
+use anabranch_domain::{SequenceNumber, ShardId, StreamName, Timestamp};
 use anabranch_shard_api::{ReadError, ReadFrom, ShardClient};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tracing::debug;
@@ -121,7 +121,7 @@ pub async fn select_stream<'a>(
                 continue;
             };
             let from = checkpoint.ordinal();
-            let unread = shards.unread(stream, shard, from, Timestamp::EPOCH).await;
+            let unread = shards.unread(stream, shard, from).await;
             let arrival = unread.ok().and_then(|unread| unread.oldest_arrival);
             let record =
                 arrival.map(|arrival| SequenceNumber::record(shard.created, *id, from, arrival));
@@ -177,7 +177,6 @@ async fn lag(
     shards: &dyn ShardClient,
     now: Timestamp,
 ) -> Option<Lag> {
-    let horizon = retention::trim_horizon(now, stream.retention_hours);
     let failed = |error: &ReadError| {
         debug!(stream = %stream.name, shard = %shard.id, %error, "lag of a consumer not measured");
     };
@@ -185,14 +184,14 @@ async fn lag(
         Next::Ordinal(ordinal) => ordinal,
         Next::Time(time) => {
             let located = shards
-                .locate(stream, shard, ReadFrom::Timestamp(time), horizon)
+                .locate(stream, shard, ReadFrom::Timestamp(time))
                 .await;
             located.inspect_err(failed).ok()?.ordinal
         }
         Next::Unknown => 0,
         Next::Finished => return Some(Lag::default()),
     };
-    let unread = shards.unread(stream, shard, ordinal, horizon).await;
+    let unread = shards.unread(stream, shard, ordinal).await;
     let unread = unread.inspect_err(failed).ok()?;
     // In a shard without records, every position has the same lag.
     if next == Next::Unknown && unread.records > 0 {

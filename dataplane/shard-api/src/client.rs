@@ -69,7 +69,6 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         stream: &Stream,
         shard: &Shard,
         from: ReadFrom,
-        horizon: Timestamp,
     ) -> Result<Resume, ReadError>;
 
     async fn high_watermark(
@@ -78,13 +77,12 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         shard: &Shard,
     ) -> Result<HighWatermark, ReadError>;
 
-    /// Counts the records from `next_ordinal` on that arrived at `horizon` or later.
+    /// Counts the records from `next_ordinal` on that are not trimmed.
     async fn unread(
         &self,
         stream: &Stream,
         shard: &Shard,
         next_ordinal: u64,
-        horizon: Timestamp,
     ) -> Result<Unread, ReadError>;
 
     /// Waits until the log of the selected replica advances past `end_index`, or until `deadline`. May return early, so

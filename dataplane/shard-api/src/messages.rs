@@ -290,7 +290,6 @@ pub fn limits_from(request: &pb::ReadRequest) -> ReadLimits {
     ReadLimits {
         records_max: usize::try_from(request.records_max).unwrap_or(usize::MAX),
         bytes_max: usize::try_from(request.bytes_max).unwrap_or(usize::MAX),
-        horizon: Timestamp::from_millis(request.horizon_ms),
     }
 }
 

@@ -31,6 +31,4 @@ pub struct ReadLimits {
     pub records_max: usize,
     /// Stored bytes. A first record that is larger is returned alone.
     pub bytes_max: usize,
-    /// Records that arrived before this time have expired and are skipped, even if they are not trimmed yet.
-    pub horizon: Timestamp,
 }

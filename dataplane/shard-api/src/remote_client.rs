@@ -383,13 +383,12 @@ impl ShardClient for RemoteShards {
         stream: &Stream,
         shard: &Shard,
         from: ReadFrom,
-        horizon: Timestamp,
     ) -> Result<Resume, ReadError> {
         use pb::locate_response::Outcome;
         let request = pb::LocateRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             from: Some(messages::position_to(from)),
-            horizon_ms: horizon.as_millis(),
+            horizon_ms: 0,
             ..pb::LocateRequest::default()
         };
         let response =
@@ -425,13 +424,12 @@ impl ShardClient for RemoteShards {
         stream: &Stream,
         shard: &Shard,
         next_ordinal: u64,
-        horizon: Timestamp,
     ) -> Result<Unread, ReadError> {
         use pb::unread_response::Outcome;
         let request = pb::UnreadRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             next_ordinal,
-            horizon_ms: horizon.as_millis(),
+            horizon_ms: 0,
         };
         let response = self.call_with_retries(shard, |mut client| {
             let request = request.clone();
@@ -512,7 +510,7 @@ fn read_request(
         from: Some(messages::position_to(from)),
         records_max: u32::try_from(limits.records_max).unwrap_or(u32::MAX),
         bytes_max: limits.bytes_max as u64,
-        horizon_ms: limits.horizon.as_millis(),
+        horizon_ms: 0,
         is_polling: reader == Reader::Polling,
         is_search: reader == Reader::Search,
         ..pb::ReadRequest::default()

@@ -66,10 +66,9 @@ impl ShardClient for ServedShards {
         stream: &Stream,
         shard: &Shard,
         from: ReadFrom,
-        horizon: Timestamp,
     ) -> Result<Resume, ReadError> {
         let shard_ref = ShardRef::of(stream, shard);
-        Self::locate(self, shard_ref, from, horizon, Freshness::Current).await
+        Self::locate(self, shard_ref, from, Freshness::Current).await
     }
 
     async fn high_watermark(
@@ -85,9 +84,8 @@ impl ShardClient for ServedShards {
         stream: &Stream,
         shard: &Shard,
         next_ordinal: u64,
-        horizon: Timestamp,
     ) -> Result<Unread, ReadError> {
-        Self::unread(self, ShardRef::of(stream, shard), next_ordinal, horizon).await
+        Self::unread(self, ShardRef::of(stream, shard), next_ordinal).await
     }
 
     async fn wait_past(

@@ -151,7 +151,7 @@ impl ShardHandle {
     ///
     /// Damaged entries are replaced with another replica's copy, if there is one.
     pub async fn read(&self, from: ReadFrom, limits: ReadLimits) -> Result<ReadBatch, ReadError> {
-        let resume = self.locate(from, limits.horizon).await?;
+        let resume = self.locate(from).await?;
         let (journal, keys) = (self.group.journal(), self.shared.keys());
         let mut attempts = RepairAttempts::default();
         loop {
@@ -168,7 +168,7 @@ impl ShardHandle {
     }
 
     /// Resolves a starting point to a log position.
-    pub async fn locate(&self, from: ReadFrom, _horizon: Timestamp) -> Result<Resume, ReadError> {
+    pub async fn locate(&self, from: ReadFrom) -> Result<Resume, ReadError> {
         self.load().await?;
         let mut attempts = RepairAttempts::default();
         loop {
@@ -185,11 +185,7 @@ impl ShardHandle {
     }
 
     /// Counts the records from `next_ordinal` on that are not trimmed.
-    pub async fn unread(
-        &self,
-        next_ordinal: u64,
-        _horizon: Timestamp,
-    ) -> Result<Unread, ReadError> {
+    pub async fn unread(&self, next_ordinal: u64) -> Result<Unread, ReadError> {
         self.load().await?;
         locate::unread(self.group.journal(), next_ordinal).await
     }

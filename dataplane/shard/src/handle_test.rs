@@ -84,7 +84,6 @@ pub(crate) fn everything() -> ReadLimits {
     ReadLimits {
         records_max: 10_000,
         bytes_max: 10 << 20,
-        horizon: Timestamp::EPOCH,
     }
 }
 
@@ -353,7 +352,6 @@ async fn consecutive_reads_return_every_record_once() {
             let limits = ReadLimits {
                 records_max,
                 bytes_max,
-                horizon: Timestamp::EPOCH,
             };
             let (mut from, mut read) = (ReadFrom::TrimHorizon, Vec::new());
             loop {
@@ -386,10 +384,7 @@ async fn records_are_readable_until_they_are_trimmed() {
                 .expect("it appends");
         }
         let horizon = Timestamp::from_millis(10_450);
-        let limits = ReadLimits {
-            horizon,
-            ..everything()
-        };
+        let limits = everything();
         let young = ["5", "6", "7", "8", "9"];
         let read_texts = async |from| {
             let batch = shard.read(from, limits).await.expect("it reads");

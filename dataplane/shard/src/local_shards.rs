@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use anabranch_domain::{HighWatermark, Record, ShardPhase, ShardUid, Timestamp};
+use anabranch_domain::{HighWatermark, Record, ShardPhase, ShardUid};
 use anabranch_process::Clock;
 use anabranch_shard_api::{
     Append, AppendError, AppendResult, Appended, Attempt, Freshness, ReadBatch, ReadError,
@@ -159,7 +159,7 @@ impl ServedShards {
                 return Err(ReadError::Throttled);
             }
         }
-        let start = handle.locate(from, limits.horizon).await?;
+        let start = handle.locate(from).await?;
         let mut batch = handle.read(ReadFrom::Resume(start), limits).await?;
         if reader == Reader::Polling {
             batch = self.registry.unless_withheld(shard_ref.uid, start, batch);
@@ -212,28 +212,26 @@ impl ServedShards {
         &self,
         shard_ref: ShardRef<'_>,
         from: ReadFrom,
-        horizon: Timestamp,
         freshness: Freshness,
     ) -> Result<Resume, ReadError> {
         let handle = self.handle(shard_ref);
-        let resume = handle.locate(from, horizon).await?;
+        let resume = handle.locate(from).await?;
         if from == ReadFrom::Latest {
             self.high_watermark(shard_ref, freshness).await?;
         }
         Ok(resume)
     }
 
-    /// Counts the records from `next_ordinal` on that arrived at `horizon` or later. Fails if another replica is known
+    /// Counts the records from `next_ordinal` on that are not trimmed. Fails if another replica is known
     /// to lead.
     pub async fn unread(
         &self,
         shard_ref: ShardRef<'_>,
         next_ordinal: u64,
-        horizon: Timestamp,
     ) -> Result<Unread, ReadError> {
         let handle = self.handle(shard_ref);
         handle.check_leading()?;
-        handle.unread(next_ordinal, horizon).await
+        handle.unread(next_ordinal).await
     }
 
     /// Charges the size of a completed `GetRecords` to the shard's read limit.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use anabranch_domain::PodName;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{PodName, Timestamp};
 use anabranch_shard_api::{
     Freshness, ReadFrom, ReadLimits, Reader, ReplicaSelector, ShardClient as _, ShardTarget,
 };
@@ -51,7 +51,6 @@ async fn subscribe(
     let limits = ReadLimits {
         records_max: 7,
         bytes_max: 1 << 20,
-        horizon: Timestamp::EPOCH,
     };
     let (mut from, mut received) = (ReadFrom::TrimHorizon, Vec::new());
     while received.len() < count {

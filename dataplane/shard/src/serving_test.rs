@@ -285,7 +285,6 @@ impl Cluster {
         let limits = ReadLimits {
             records_max: 100,
             bytes_max: 1 << 20,
-            horizon: Timestamp::EPOCH,
         };
         let read = self.shards.read(
             &self.stream,

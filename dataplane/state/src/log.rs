@@ -107,7 +107,6 @@ async fn read(
     let limits = ReadLimits {
         records_max,
         bytes_max: READ_BYTES_MAX,
-        horizon: Timestamp::EPOCH,
     };
     shard.read(ReadFrom::Ordinal(ordinal), limits).await
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::load_sketch::LoadSketch;
-use anabranch_domain::{HashKey, ShardId, retention};
+use anabranch_domain::{HashKey, ShardId};
 use anabranch_shard_api::{Freshness, ReadFrom, ReadLimits, Reader, ReplicaSelector};
 use futures_util::future::join_all;
 use tokio::time::Instant;
@@ -105,7 +105,6 @@ async fn recent_keys(
     let limits = ReadLimits {
         records_max: usize::try_from(RECENT_RECORDS).unwrap_or(usize::MAX),
         bytes_max: RECENT_BYTES,
-        horizon: retention::trim_horizon(sources.now, stream.retention_hours),
     };
     let read = sources.shards;
     let read = read.follow(

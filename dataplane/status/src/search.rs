@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::sequence_number::ClientSequenceNumber;
-use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp, retention};
+use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ReplicaSelector, ShardClient,
 };
@@ -118,7 +118,6 @@ pub async fn search(
     let limits = ReadLimits {
         records_max: BATCH_RECORDS,
         bytes_max: (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN),
-        horizon: retention::trim_horizon(sources.now, stream.retention_hours),
     };
     let mut page = Page {
         partition_key: input.partition_key.filter(|key| !key.is_empty()),

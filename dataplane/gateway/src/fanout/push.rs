@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anabranch_consumers::Lease;
 use anabranch_domain::catalog::{Consumer, Shard, Stream as KinesisStream};
-use anabranch_domain::{SequenceNumber, Timestamp, retention};
+use anabranch_domain::{SequenceNumber, Timestamp};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume,
 };
@@ -208,11 +208,9 @@ impl PushState {
 
     async fn read(&mut self, freshness: Freshness) -> Result<ReadBatch, Event> {
         let push = &mut self.push;
-        let now = push.services.now();
         let limits = ReadLimits {
             records_max: EVENT_RECORDS_MAX,
             bytes_max: EVENT_BYTES_MAX,
-            horizon: retention::trim_horizon(now, push.stream.retention_hours),
         };
         let from = ReadFrom::Resume(self.next);
         let shards = &push.services.shards;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::iterator::{Position, ShardIterator};
-use anabranch_domain::{AccountId, ShardId, Timestamp, retention};
+use anabranch_domain::{AccountId, ShardId, Timestamp};
 use anabranch_shard_api::{ReadBatch, ReadError, ReadLimits, Reader};
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput};
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind, encode_sized};
@@ -43,7 +43,6 @@ pub(crate) async fn execute(
     let limits = ReadLimits {
         records_max: records_max(input.limit, request_limits.get_records_count),
         bytes_max: bytes_max(request_limits.get_records_bytes),
-        horizon: retention::trim_horizon(now, stream.retention_hours),
     };
     let from = checkpoint::start_of(services, (&stream, &shard), &iterator).await?;
     let read = services

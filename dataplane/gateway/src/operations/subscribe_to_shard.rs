@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use anabranch_domain::catalog::ConsumerStatus;
-use anabranch_domain::retention;
 use anabranch_shard_api::{ReadError, ReadFrom, ReplicaSelector};
 use anabranch_wire::shapes::SubscribeToShardInput;
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
@@ -61,13 +60,12 @@ pub(crate) async fn execute(
         Start::Latest => ReadFrom::Latest,
     };
     put::refuse_dry_run(Action::SubscribeToShard, input.dry_run)?;
-    let horizon = retention::trim_horizon(now, stream.retention_hours);
     let read_error = |failed: ReadError| {
         let shard = (&*stream, &*shard);
         let what = "cannot find the starting position of a subscription";
         position::read_error(services, shard, &failed, what)
     };
-    let located = services.shards.locate(&stream, &shard, from, horizon).await;
+    let located = services.shards.locate(&stream, &shard, from).await;
     let resume = located.map_err(read_error)?;
     let started_at = match start {
         Start::Number { number, .. } if number.ordinal_after() == resume.ordinal => number,

@@ -8,7 +8,7 @@ use anabranch_consumers::{Application, Kind, applications, leases, select_stream
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::lineage::ShardFilter;
-use anabranch_domain::{SequenceNumber, Timestamp, retention};
+use anabranch_domain::{SequenceNumber, Timestamp};
 use anabranch_shard_api::{ReadFrom, StateRequest};
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::{ApiError, ErrorKind};
@@ -103,8 +103,7 @@ async fn new_leases(
             Position::Latest => ReadFrom::Latest,
             Position::Timestamp(time) => ReadFrom::Timestamp(Timestamp::from_millis(time)),
         };
-        let horizon = retention::trim_horizon(now, stream.retention_hours);
-        let located = services.shards.locate(stream, shard, from, horizon).await;
+        let located = services.shards.locate(stream, shard, from).await;
         let position = located.map_err(|failed| {
             let what = "cannot find the new position of a consumer";
             read_error(services, (stream, shard), &failed, what)

@@ -43,7 +43,6 @@ impl Lookup<'_> {
         let limits = ReadLimits {
             records_max: 1,
             bytes_max: 1,
-            horizon: Timestamp::EPOCH,
         };
         let (shards, from) = (&self.services.shards, ReadFrom::Ordinal(ordinal));
         let batch = match shards

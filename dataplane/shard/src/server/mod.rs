@@ -236,12 +236,11 @@ impl ShardService for ShardServer {
         use pb::locate_response::Outcome;
         let request = request.into_inner();
         let from = messages::position_from(request.from).map_err(malformed)?;
-        let horizon = Timestamp::from_millis(request.horizon_ms);
         let outcome = match self.shard_ref(request.shard.as_ref()) {
             Ok(shard_ref) => {
                 let freshness = messages::freshness_from(request.freshness());
                 let shard_ref = shard_ref.borrowed();
-                let located = self.served.locate(shard_ref, from, horizon, freshness);
+                let located = self.served.locate(shard_ref, from, freshness);
                 match located.await {
                     Ok(resume) => Outcome::Resume(messages::resume_to(resume)),
                     Err(failed) => Outcome::Refused(read_refusal(&failed)),
@@ -291,11 +290,10 @@ impl ShardService for ShardServer {
     async fn unread(&self, request: Request<pb::UnreadRequest>) -> RpcResult<pb::UnreadResponse> {
         use pb::unread_response::Outcome;
         let request = request.into_inner();
-        let horizon = Timestamp::from_millis(request.horizon_ms);
         let outcome = match self.shard_ref(request.shard.as_ref()) {
             Ok(shard_ref) => {
                 let shard_ref = shard_ref.borrowed();
-                let unread = self.served.unread(shard_ref, request.next_ordinal, horizon);
+                let unread = self.served.unread(shard_ref, request.next_ordinal);
                 match unread.await {
                     Ok(unread) => Outcome::Unread(pb::Unread {
                         records: unread.records,

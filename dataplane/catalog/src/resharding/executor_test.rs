@@ -378,6 +378,42 @@ async fn a_split_survives_a_crash_at_every_step() {
 }
 
 #[tokio::test]
+async fn an_operator_with_a_clock_that_is_ahead_deletes_no_shard_that_has_records() {
+    let process = Disk::new().start();
+    process.create(2).await;
+    let with_record = Arc::clone(&process.stream().shards[&shard_id(1)]);
+    process
+        .append(&with_record, "kept")
+        .await
+        .expect("appended");
+    let merge = MergeShards {
+        stream: name(),
+        shard: shard_id(0),
+        adjacent: shard_id(1),
+        reason: "test".into(),
+    };
+    process.change(merge).await;
+    // The reconciler ends its running task before it stops, and one task has both parents.
+    let reconcile_until_gone = async |index| {
+        let years_ahead = Arc::new(Ticking(AtomicU64::new(1_900_000_000_000)));
+        let stop = tokio_util::sync::CancellationToken::new();
+        let reconciler = crate::Reconciler::new(process.executor(), years_ahead);
+        let mut versions = process.catalog.subscribe();
+        let running = tokio::spawn(reconciler.run(stop.clone()));
+        let gone = versions.wait_for(|_| !process.stream().shards.contains_key(&shard_id(index)));
+        let gone = tokio::time::timeout(std::time::Duration::from_mins(1), gone).await;
+        drop(gone.expect("the shard is deleted"));
+        stop.cancel();
+        running.await.expect("it stops");
+    };
+    reconcile_until_gone(0).await;
+    assert!(process.stream().shards.contains_key(&shard_id(1)));
+    let handle = (process.shards).shard(with_record.uid, InitialState::of(&with_record));
+    handle.trim(Timestamp::MAX, 100).await.expect("trimmed");
+    reconcile_until_gone(1).await;
+}
+
+#[tokio::test]
 async fn a_merge_survives_a_crash_at_every_step() {
     let merge = || MergeShards {
         stream: name(),

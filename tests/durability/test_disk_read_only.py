@@ -19,7 +19,7 @@ import pytest
 from harness import kinesis as k
 from harness.load import Connection, Journal, Load, Refused, verify
 from harness.nightly import rounds
-from harness.server import Server
+from harness.server import Server, binary
 
 SIZE_MIB = 512
 EXIT_SECONDS = 20
@@ -139,7 +139,8 @@ def test_a_disk_that_turns_read_only_under_load_refuses_writes_serves_reads_and_
     # Reads and looks go on.
     verify(server, stream, journal, size=SIZE)
     assert connection.call("ListStreams", {})["StreamNames"] == [stream]
-    assert server.admin_status("/healthz") == 200
+    # A restart would end the reads too.
+    assert (server.admin_status("/healthz"), server.admin_status("/readyz")) == (200, 503)
     assert server.running()
     log = server.log()
     assert "disk failed: all writes are refused until the next start" in log
@@ -195,6 +196,7 @@ def test_a_start_on_a_read_only_disk_says_so(server, disk, new_stream, journal):
     server.stop()
     disk.unmount()
     disk.mount("ro")
+    subprocess.run([binary(), "check", server.data_dir], check=True, timeout=60)
     said = exit_of(server)
     assert "read-only" in said.lower(), said
     assert str(server.data_dir) in said, said

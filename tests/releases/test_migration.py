@@ -8,16 +8,18 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 from pathlib import Path
 
 import pytest
+from botocore.exceptions import ClientError
 
 from harness import kinesis as k
 from harness.clock import needs_faketime
-from harness.server import Server, binary
+from harness.server import Server, binary, free_port
 from releases.archive import assert_kept, built
-from releases.stored_server import answers, data_format, stored
+from releases.stored_server import answers, data_format, plain, stored
 
 pytestmark = needs_faketime
 
@@ -217,10 +219,60 @@ def test_a_mount_in_the_place_of_the_old_store_is_left_alone(old):
     assert_migrates(old)
 
 
-@pytest.mark.parametrize("flag", ["--manifests", "--encryption-keys"])
+@pytest.mark.parametrize("flag", ["--manifests", "--encryption-keys", "--credentials", "--tls-cert"])
 def test_a_wrong_setting_is_reported_before_the_migration(old, flag):
+    old.anonymous = flag != "--credentials"
     old.extra_args.append(f"{flag}=/wrong-setting")
+    if flag == "--tls-cert":
+        old.extra_args += ["--tls-key=/wrong-setting", f"--tls-listen=127.0.0.1:{free_port()}"]
     assert_refuses(old, "/wrong-setting")
+
+
+def test_a_taken_port_is_reported_before_the_migration(old):
+    with socket.create_server(("127.0.0.1", old.port)):
+        assert_refuses(old, f"listen on 127.0.0.1:{old.port}")
+
+
+def test_a_lost_key_file_is_reported_before_the_migration(old):
+    (old.data_dir / "encryption-keys.yaml").unlink()
+    assert_refuses(old, "of the stream secret has encrypted records")
+
+
+def test_sigterm_stops_the_copy_and_the_next_start_continues_it(old):
+    usual = old.env
+    old.env = {**usual, "ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-migration-before-batch=sleep(1000)"}
+    old.spawn()
+    k.eventually((old.data_dir / STAGING / "SOURCE").exists, what="the copy")
+    # Without a handler, the signal would end the process, but not as process 1 of a container.
+    assert old.stop() == 0
+    assert data_format(old.data_dir) == "1"
+    old.env = usual
+    assert_migrates(old)
+    assert "resumes=true" in old.log()
+
+
+def test_a_damaged_record_names_its_stream_and_a_repair_migrates_all_others(old):
+    for path in (old.data_dir / "rocks").glob("*.blob"):
+        content = bytearray(path.read_bytes())
+        for at in (60, len(content) // 3, -200):
+            content[at] ^= 0xFF
+        path.write_bytes(content)
+    before = json.loads(check(old).stdout)
+    streams = {re.search(r"of the stream (\S+):", line)[1] for line in before["damaged"]}
+    assert 1 < len(streams) < len(old.expected["streams"])
+    assert_refuses(old, f"of the stream ({'|'.join(streams)}) has a damaged log entry.*check --repair")
+    done = subprocess.run([binary(), "check", old.data_dir, "--repair", "--output=json"], capture_output=True, timeout=60)
+    after = json.loads(done.stdout)
+    assert (done.returncode, data_format(old.data_dir)) == (3, "2")
+    assert (after["logBytes"], len(after["damaged"])) == (before["logBytes"], len(before["damaged"]))
+    kinesis = k.client(old.start())
+    for stream in old.expected["streams"]:
+        if stream in streams:
+            with pytest.raises(ClientError, match="InternalFailure"):
+                k.read_stream(kinesis, stream)
+        else:
+            assert_kept(old.expected[stream]["records"], plain(k.read_stream(kinesis, stream)))
+        kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"goes on")
 
 
 def test_check_reads_format_1_and_does_not_migrate_it(old):

@@ -1,0 +1,96 @@
+"""A shortage that passes leaves no failure behind, a failed store shows in the probes, and consumers work on a low disk."""
+
+from __future__ import annotations
+
+import http.client
+import os
+import resource
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from harness import kinesis as k
+from harness.load import Connection
+from harness.server import Server
+
+SHARD = "shardId-000000000000"
+
+
+def probes(server: Server) -> tuple[int | None, int | None]:
+    return server.admin_status("/healthz"), server.admin_status("/readyz")
+
+
+@pytest.mark.parametrize("lasts", [False, pytest.param(True, marks=pytest.mark.nightly)])
+def test_a_put_waits_for_a_file_descriptor(server, new_stream, lasts):
+    stream = new_stream(server.start(), 1)
+    connection, admin = Connection(server), http.client.HTTPConnection("127.0.0.1", server.admin_port, timeout=10)
+
+    def put() -> dict:
+        return connection.call("PutRecord", {"StreamName": stream, "PartitionKey": "a", "Data": bytes(1_000_000)})
+
+    def status(path: str) -> int:
+        admin.request("GET", path)
+        response = admin.getresponse()
+        response.read()
+        return response.status
+
+    # The fifth record needs the second segment.
+    for _ in range(4):
+        put()
+    assert status("/readyz") == 200
+    usual = resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, (0, usual[1]))
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(put)
+        k.eventually(lambda: "writes wait for a shortage to pass" in server.log(), what="the wait")
+        if lasts:
+            k.eventually(lambda: (status("/healthz"), status("/readyz")) == (503, 503), what="failing probes")
+        resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, usual)
+        assert "SequenceNumber" in waiting.result()
+    assert probes(server) == (200, 200)
+    assert len(k.read_all(k.client(server), stream, SHARD)) == 5
+
+
+def test_a_store_that_has_failed_fails_both_probes(server, new_stream):
+    server.env = {"ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-commit-before-write=30*off->return(eio)"}
+    kinesis, stream = k.client(server.start()), new_stream(server, 1)
+    assert probes(server) == (200, 200)
+    with k.refused("InternalFailure"):
+        for _ in range(31):
+            kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d")
+    assert probes(server) == (503, 503)
+
+
+def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
+    kinesis, stream = k.client(server.start()), new_stream(server, 1)
+    number = kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"unread")["SequenceNumber"]
+    server.extra_args.append(f"--reserve-bytes={2 * shutil.disk_usage(server.data_dir).total}")
+    kinesis, tables = k.client(server.restart()), k.client(server, "dynamodb")
+    with k.refused("InternalFailure"):
+        kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"more")
+    tables.create_table(
+        TableName="leases",
+        KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    lease = {"leaseKey": {"S": SHARD}, "checkpoint": {"S": number}}
+    tables.put_item(TableName="leases", Item=lease)
+    assert probes(server) == (200, 200)
+    assert k.client(server.restart(), "dynamodb").scan(TableName="leases")["Items"] == [lease]
+
+
+def test_direct_io_can_be_turned_off(server):
+    def uses_direct_io() -> bool:
+        descriptors = Path(f"/proc/{server.process.pid}/fd").iterdir()
+        segments = (it.name for it in descriptors if os.path.realpath(it).endswith(".segment"))
+        flags = (Path(f"/proc/{server.process.pid}/fdinfo/{it}").read_text().split()[3] for it in segments)
+        return any(int(it, 8) & os.O_DIRECT for it in flags)
+
+    server.start()
+    assert uses_direct_io() or "no direct I/O on this disk" in server.log()
+    server.extra_args.append("--no-direct-io")
+    server.restart()
+    assert not uses_direct_io()

@@ -96,6 +96,14 @@ fn retain_current(leases: &mut Vec<&Lease>, kind: Kind, stream: &Stream) {
     if kind != Kind::LeaseTable || leases.iter().any(is_current) {
         leases.retain(is_current);
     }
+    if kind != Kind::LeaseTable {
+        // The earlier stream may have been created in the same second.
+        leases.retain(|lease| {
+            lease
+                .shard()
+                .is_some_and(|(_, id)| id.index() < stream.next_shard.index())
+        });
+    }
     if kind == Kind::FanOut {
         leases.retain(|lease| {
             let consumer = stream.consumers.get(lease.application.as_str());

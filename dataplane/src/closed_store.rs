@@ -52,7 +52,6 @@ impl ClosedStore {
                 .map_or(ReserveSize::Share, ReserveSize::Bytes),
             block_cache_bytes: usize::try_from(storage.block_cache_bytes).unwrap_or(usize::MAX),
             direct_io: storage.direct_io,
-            has_replicas: owner == Owner::ShardPod,
             observer: Some(Arc::new(metrics.clone())),
             ..RocksOptions::default()
         };
@@ -127,7 +126,7 @@ impl ClosedStore {
                     };
                     let context = format!(
                         "migrate {}: {shard} has a damaged log entry. `anabranch check --repair` migrates all others, and reads \
-                         of the damaged one fail until it expires{way_on}",
+                         of the damaged one fail{way_on}",
                         directory.display()
                     );
                     anyhow::Error::new(error).context(context)

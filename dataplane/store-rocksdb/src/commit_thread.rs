@@ -12,9 +12,8 @@ use anabranch_store::{Family, GroupCommitStats, Operation, Reserve, StoreError, 
 use tracing::{error, info, warn};
 
 use crate::data_dir::DataDir;
-use crate::fault::needs_reopening;
 use crate::fsync_probe::FsyncProbe;
-use crate::health::{Health, Shortage, check_headroom};
+use crate::health::{Health, Shortage, has_headroom};
 use crate::index::{Deleted, Index};
 use crate::inspection::Survey;
 use crate::options::RocksOptions;
@@ -145,12 +144,11 @@ impl Committer {
     /// Releases what the last flush has freed, and starts the next one if it is due.
     fn flush_index(&mut self) -> Result<(), StoreError> {
         let mut shortage = self.shortage();
-        if self.flushes.running.is_some() && !self.index.database()?.is_flushed() {
+        while self.flushes.running.is_some() && !self.index.database()?.is_flushed() {
             // A flush that has failed never ends.
-            return match self.index.database()?.check_writable() {
-                Err(error) if needs_reopening(&error) => self.reopen_index(error, &mut shortage),
-                Err(error) if !error.is_retryable() => Err(error),
-                _ => Ok(()),
+            match self.index.database()?.check_writable() {
+                Ok(()) => return Ok(()),
+                Err(error) => self.recover_index(error, &mut shortage)?,
             };
         }
         if self.flushes.running.is_some() {
@@ -174,17 +172,12 @@ impl Committer {
             }
             let with_sparse = !self.flushes.waiting.is_empty();
             let deleted = loop {
-                if let Err(error) = failpoints::pass(failpoints::RELEASE_BEFORE_FLUSH) {
-                    shortage.pause(error)?;
-                    continue;
-                }
-                match self.index.start_flush(&self.files.segments(), with_sparse) {
+                let started = failpoints::pass(failpoints::RELEASE_BEFORE_FLUSH)
+                    .and_then(|()| self.index.start_flush(&self.files.segments(), with_sparse));
+                match started {
                     Ok(deleted) => break deleted,
-                    Err(error) if needs_reopening(&error) => {
-                        self.reopen_index(error, &mut shortage)?
-                    }
-                    Err(error) => shortage.pause(error)?,
-                }
+                    Err(error) => self.recover_index(error, &mut shortage)?,
+                };
             };
             let waiting = std::mem::take(&mut self.flushes.waiting);
             self.flushes.segment = segment;
@@ -197,18 +190,21 @@ impl Committer {
         Shortage::new(&self.health, &self.queue)
     }
 
-    /// Waits until the shortage that has stopped RocksDB is over. Then opens it again and replays the log, as a start does.
-    fn reopen_index(
+    /// Waits a moment after RocksDB has rejected a write. If the shortage is over, opens it again and replays the log, as a start
+    /// does, and returns true. By itself, RocksDB resumes only after a full disk, and only with the space of a whole memtable
+    /// (`db/error_handler.cc`). Until then, it still serves reads.
+    fn recover_index(
         &mut self,
         cause: StoreError,
         shortage: &mut Shortage,
-    ) -> Result<(), StoreError> {
-        self.sync()?;
-        // Until here and during this wait, the stopped database still serves reads.
+    ) -> Result<bool, StoreError> {
         shortage.pause(cause.clone())?;
-        while let Err(error) = check_headroom(&self.data_dir.path().join("headroom.tmp")) {
-            shortage.pause(error)?;
+        if !has_headroom(self.data_dir.path(), &self.reserve) {
+            // If a deletion fails, the next release reports it.
+            let _ = self.files.delete_spare(self.reserve.last());
+            return Ok(false);
         }
+        self.sync()?;
         self.readers.set(Err(cause));
         self.index.close();
         self.index = loop {
@@ -223,7 +219,7 @@ impl Committer {
         self.readers.set(self.index.database().cloned());
         self.flushes.repeat();
         info!("opened the index again after a shortage");
-        Ok(())
+        Ok(true)
     }
 
     fn open_index(&self) -> Result<Index, StoreError> {
@@ -343,16 +339,13 @@ impl Committer {
     /// Updates the index. The log has the frame, so it cannot be refused any more.
     fn apply(&mut self, frame: &Frame) -> Result<(), StoreError> {
         let mut shortage = self.shortage();
-        loop {
-            match self.index.apply(frame, &OpenSegments::default()) {
-                Ok(()) => return Ok(()),
-                // The replay applies the frame.
-                Err(error) if needs_reopening(&error) => {
-                    return self.reopen_index(error, &mut shortage);
-                }
-                Err(error) => shortage.pause(error)?,
+        while let Err(error) = self.index.apply(frame, &OpenSegments::default()) {
+            if self.recover_index(error, &mut shortage)? {
+                // The replay has applied the frame.
+                break;
             }
         }
+        Ok(())
     }
 
     /// Returns `None` if there is a shortage and every write set was refused.

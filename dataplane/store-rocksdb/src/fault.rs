@@ -98,12 +98,6 @@ pub(crate) fn sync_error(error: &io::Error) -> StoreError {
     }
 }
 
-/// Whether `error` of a write to RocksDB is a shortage after which it must be opened again. It resumes by itself only after
-/// `ENOSPC` (`db/error_handler.cc`).
-pub(crate) fn needs_reopening(error: &StoreError) -> bool {
-    matches!(error, StoreError::Disk { detail, .. } if error.is_retryable() && !names(detail, Errno::NOSPC))
-}
-
 /// Classifies by message text, because RocksDB's Rust binding does not keep the error number.
 fn fault_in(detail: &str) -> DiskFault {
     let has = |errno| names(detail, errno);
@@ -146,19 +140,12 @@ mod tests {
     }
 
     #[test]
-    fn rocksdb_is_opened_again_after_each_shortage_but_a_full_disk() {
+    fn a_message_of_rocksdb_is_classified_as_its_error_number() {
         for errno in SHORTAGES.into_iter().chain([Errno::IO, Errno::ROFS]) {
             let detail = format!("IO error: While open a file for appending: 000012.sst: {errno}");
-            let error = StoreError::Disk {
-                doing: "flush",
-                fault: fault_in(&detail),
-                detail: detail.into(),
-            };
-            let is_shortage = SHORTAGES.contains(&errno);
-            assert_eq!(error.is_retryable(), is_shortage, "{errno}");
-            assert_eq!(
-                needs_reopening(&error),
-                is_shortage && errno != Errno::NOSPC,
+            let error = io_error("flush", &errno.into());
+            assert!(
+                matches!(error, StoreError::Disk { fault, .. } if fault == fault_in(&detail)),
                 "{errno}"
             );
         }

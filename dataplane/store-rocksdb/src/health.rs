@@ -13,6 +13,7 @@ use tracing::{info, warn};
 use crate::fault::io_error;
 use crate::fsync_probe::FsyncProbe;
 use crate::queue::CommitQueue;
+use crate::reserve::DiskReserve;
 use crate::segments::platform::allocate;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,8 +23,8 @@ const LASTING: Duration = Duration::from_secs(5);
 
 /// More files than RocksDB opens when it starts.
 const HEADROOM_FILES: usize = 32;
-/// About the size of a flush of the index.
-const HEADROOM_BYTES: u32 = 16 << 20;
+/// Twice the size of a flush of the index.
+const HEADROOM_BYTES: u32 = 32 << 20;
 
 #[derive(Clone, Default)]
 enum State {
@@ -119,16 +120,20 @@ impl Drop for Shortage {
     }
 }
 
-/// Fails unless there are enough descriptors and enough space to open RocksDB and to flush it. Creates the file `scratch` for that.
-pub(crate) fn check_headroom(scratch: &Path) -> Result<(), StoreError> {
-    let check = || -> io::Result<()> {
-        let file = File::create(scratch)?;
-        fs::remove_file(scratch)?;
+/// Whether there are enough descriptors, space and quota to open RocksDB in the data directory `dir`, and to flush it.
+pub(crate) fn has_headroom(dir: &Path, disk: &DiskReserve) -> bool {
+    let take = || -> io::Result<()> {
+        let path = dir.join("headroom.tmp");
+        let file = File::create(&path)?;
+        fs::remove_file(path)?;
         let copies = (0..HEADROOM_FILES).map(|_| file.try_clone());
         let _copies = copies.collect::<io::Result<Vec<_>>>()?;
         allocate(&file, HEADROOM_BYTES)
     };
-    check().map_err(|error| io_error("open the index again", &error))
+    // Measured first, because an allocation that fails takes all free space for a moment.
+    let lacks_space = disk.measure().is_ok() && disk.free_bytes() < HEADROOM_BYTES.into();
+    // The opening reports any other error.
+    !lacks_space && !take().is_err_and(|error| io_error("test the disk", &error).is_retryable())
 }
 
 #[cfg(test)]

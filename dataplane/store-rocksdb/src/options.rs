@@ -50,8 +50,6 @@ pub struct RocksOptions {
     pub writes_on_caller: bool,
     /// Write segments with direct I/O, where the file system has it.
     pub direct_io: bool,
-    /// Open a directory that has lost segments, because other replicas can replace their entries.
-    pub has_replicas: bool,
     /// Once set, a migration or a rebuild of the index ends with [`StoreError::Closed`]. The next start continues it.
     pub is_cancelled: Arc<AtomicBool>,
     /// Receives metrics events.
@@ -87,7 +85,6 @@ impl Default for RocksOptions {
             open_files: 512,
             writes_on_caller: false,
             direct_io: true,
-            has_replicas: false,
             is_cancelled: Arc::default(),
             observer: None,
         }
@@ -106,7 +103,6 @@ impl fmt::Debug for RocksOptions {
             .field("open_files", &self.open_files)
             .field("writes_on_caller", &self.writes_on_caller)
             .field("direct_io", &self.direct_io)
-            .field("has_replicas", &self.has_replicas)
             .finish_non_exhaustive()
     }
 }

@@ -11,8 +11,7 @@ use crate::options::RocksOptions;
 /// The index is flushed when it has about this size in memory.
 pub(crate) const INDEX_BYTES_MAX: u64 = 16 << 20;
 
-/// More than a flush ever finds, so that RocksDB starts none by itself. Not more than the smallest reserve: after a flush has
-/// found the disk full, RocksDB refuses writes until this much is free.
+/// More than a flush ever finds, so that RocksDB starts none by itself.
 const MEMTABLE_BYTES: usize = 128 * MIB;
 
 const KIB: usize = 1024;

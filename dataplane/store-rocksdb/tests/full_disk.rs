@@ -245,19 +245,14 @@ fn a_disk_that_is_full_at_the_end_of_a_segment_recovers() {
 }
 
 #[test]
-fn a_flush_that_found_the_disk_full_needs_no_more_than_the_reserve() {
-    let disk_bytes = RocksOptions::default().reserve_bytes_min() + 32 * MIB;
-    let size = format!("size={disk_bytes}");
-    let Some(disk) = Mount::new(&["-t", "tmpfs", "-o", &size, "tmpfs"]) else {
-        return;
-    };
+fn a_flush_that_found_the_disk_full_needs_less_space_than_a_memtable() {
+    let Some(disk) = Mount::small() else { return };
     let store = Arc::new(RocksStore::open(&disk.path, &options(0)).expect("a new store"));
     for index in 0..30 {
         append(&*store, 1, index, &vec![1; VALUE_BYTES]).expect("written");
     }
     let filler = disk.path.join("filler");
-    let zeros = vec![0; usize::try_from(disk_bytes).expect("small")];
-    fs::write(&filler, zeros).expect_err("the disk is full");
+    fs::write(&filler, vec![0; 64 << 20]).expect_err("the disk is full");
     let (sender, trimmed) = mpsc::channel();
     let trimming = Arc::clone(&store);
     thread::spawn(move || {

@@ -1,11 +1,12 @@
 //! Integration tests in one binary, because each binary links RocksDB. `broken_disk` has its own binary, because its
-//! fail-point affects the whole process.
+//! fail-points and limits affect the whole process.
 
 mod conformance;
 mod crash;
 mod data_dir;
 mod full_disk;
 mod index_damage;
+mod inspection;
 mod integrity;
 mod model;
 mod power_loss;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, MemoryStore, Store, StoreError, WriteSet};
 use bytes::Bytes;
-use tracing::{error, warn};
+use tracing::warn;
 
 pub use self::repair::repair;
 pub(crate) use self::survey::Survey;
@@ -158,11 +158,8 @@ impl Inspection {
                 survey(&data_dir, &data_dir.rocks_path(), &options)?
             }
         };
-        for lost in survey.lost_segments() {
-            if !options.has_replicas {
-                return Err(lost);
-            }
-            error!(%lost, "starting without a segment: only other replicas have its records");
+        if let Some(lost) = survey.lost_segments().next() {
+            return Err(lost);
         }
         if let Some(damage) = &survey.index_damage {
             warn!(%damage, "the index of the log is damaged");

@@ -205,7 +205,7 @@ impl Survey {
             let fault = if is_there { "is too short" } else { "is missing" };
             let detail = format!(
                 "{fault}, and this segment has records. Put the intact file back, or run `anabranch check --repair`, after which \
-                 the server starts and reads of the lost records fail"
+                 the server starts and only the shards that have lost records fail"
             );
             StoreError::NeedsRepair {
                 file: self.files.path(*number),

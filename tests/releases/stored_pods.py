@@ -110,6 +110,8 @@ def write(release: str, folder: Path, scratch: Path, source: Path) -> None:
     clock = FixedClock(scratch / "clock", START)
     with api_server(source, scratch) as port, Pods(folder, scratch, clock, port) as pods:
         first, second, third = pods.all
+        for pod in pods.all:
+            pod.env = pod.env | {"ANABRANCH_TRUST_CLOCK": "true"}
         for hour in (0, 10, 25):
             for pod in pods.all:
                 assert pod.stop() == 0

@@ -19,6 +19,7 @@ PROCESSES = {
     "dataplane/net/": "shard pod",
     "dataplane/shard/": "shard pod, standalone",
     "dataplane/src/cluster/pipe_metrics.rs": "worker",
+    "dataplane/src/standalone/clock.rs": "shard pod, standalone",
     "dataplane/state/": "shard pod, standalone",
     "operator/": "operator",
 }

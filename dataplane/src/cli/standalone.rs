@@ -162,8 +162,9 @@ pub(super) struct StorageArgs {
 
     /// Longest stop that counts towards the age of records, ten retention intervals after the start. After a longer one, the
     /// clock may be wrong, and records age only while the server runs. With 0s, no stop counts
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_DOWNTIME_MAX", default_value = "4d", value_parser = parse_duration)]
-    downtime_max: Duration,
+    /// [default: 4d for a single server, 0s for a shard pod]
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_DOWNTIME_MAX", value_parser = parse_duration)]
+    downtime_max: Option<Duration>,
 
     /// Take the system clock as right at this start, and delete at once what has expired by it. For one start after a long
     /// stop or a corrected clock
@@ -481,6 +482,12 @@ impl BoundArgs {
 }
 
 impl StorageArgs {
+    /// Pods run nearly all the time, so a stop that counts would free little space, and could delete records early.
+    pub(super) fn for_shard_pod(mut self) -> Self {
+        self.downtime_max.get_or_insert(Duration::ZERO);
+        self
+    }
+
     pub(super) fn into_options(self) -> Result<StorageOptions, Failure> {
         let minimum = StorageOptions::reserve_bytes_min();
         if let Some(bytes) = self.reserve_bytes.filter(|bytes| *bytes < minimum) {
@@ -495,7 +502,9 @@ impl StorageArgs {
             reserve_bytes: self.reserve_bytes,
             direct_io: !self.no_direct_io,
             retention_interval: self.retention_interval,
-            downtime_max: self.downtime_max,
+            downtime_max: self
+                .downtime_max
+                .unwrap_or(anabranch_process::ClockRules::PLAUSIBLE_STOP),
             trusts_clock: self.trust_clock,
             scrub: ScrubOptions {
                 bytes_per_second: self.scrub_rate,

@@ -43,9 +43,10 @@ impl ClockKeeper {
             downtime_max: storage.downtime_max,
             wait: (storage.retention_interval.saturating_mul(WAIT_INTERVALS)).max(WAIT_MIN),
         };
-        let help = "Size of a jump or an error of the system clock that retention does not follow. The reason is stopped, \
-                    ahead, behind or outvoted";
-        let options = Opts::new("anabranch_clock_doubt_seconds", help);
+        let options = Opts::new(
+            "anabranch_clock_doubt_seconds",
+            "Size of a stop, a jump or an error of the system clock that retention does not follow",
+        );
         let doubts = GaugeVec::new(options, &["reason"])?;
         registry.register(Box::new(doubts.clone()))?;
         let keeper = Self {

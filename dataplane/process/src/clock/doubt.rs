@@ -8,6 +8,8 @@ use std::time::Duration;
 pub enum ClockDoubt {
     /// The process was stopped for this long, or started with a clock that is ahead. The stop counts after a wait.
     Stopped(Duration),
+    /// The same, but the stop does not count. Reported only during the wait.
+    UncountedStop(Duration),
     /// The clock has jumped ahead by this much. The jump does not count towards the age of records.
     Ahead(Duration),
     /// The clock is this far behind the time that it has shown before.
@@ -23,7 +25,7 @@ impl ClockDoubt {
     /// The label of the metric.
     pub const fn reason(self) -> &'static str {
         match self {
-            Self::Stopped(_) => "stopped",
+            Self::Stopped(_) | Self::UncountedStop(_) => "stopped",
             Self::Ahead(_) => "ahead",
             Self::Behind(_) => "behind",
             Self::Outvoted(_) => "outvoted",
@@ -31,8 +33,11 @@ impl ClockDoubt {
     }
 
     pub const fn size(self) -> Duration {
-        let (Self::Stopped(size) | Self::Ahead(size) | Self::Behind(size) | Self::Outvoted(size)) =
-            self;
+        let (Self::Stopped(size)
+        | Self::UncountedStop(size)
+        | Self::Ahead(size)
+        | Self::Behind(size)
+        | Self::Outvoted(size)) = self;
         size
     }
 
@@ -41,6 +46,7 @@ impl ClockDoubt {
             Self::Stopped(_) => {
                 "If the clock is wrong, correct it or stop the server now. Otherwise do nothing."
             }
+            Self::UncountedStop(_) => "If the clock is wrong, correct it. Otherwise do nothing.",
             Self::Ahead(_) => {
                 "If the clock is wrong, correct it. If it is right, wait for one retention period, or restart once with \
                  --trust-clock to free the disk now."
@@ -65,6 +71,10 @@ impl fmt::Display for ClockDoubt {
             Self::Stopped(_) => write!(
                 f,
                 "By the clock, the server was stopped for {size}: records that expired meanwhile are deleted soon."
+            ),
+            Self::UncountedStop(_) => write!(
+                f,
+                "By the clock, the server was stopped for {size}: records are kept that much longer."
             ),
             Self::Ahead(_) => write!(
                 f,

@@ -16,10 +16,15 @@ const SETTLING_TIME_BACK: Duration = Duration::from_hours(24);
 /// When the time between a stop and the next start counts towards the age of records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockRules {
-    /// A longer stop is treated as a jump of the clock.
+    /// A longer stop does not count.
     pub downtime_max: Duration,
     /// How long the process runs before a stop counts, so that time synchronisation can correct the clock.
     pub wait: Duration,
+}
+
+impl ClockRules {
+    /// A stop of this length, a long weekend, is more likely than a clock that is wrong by as much.
+    pub const PLAUSIBLE_STOP: Duration = Duration::from_hours(96);
 }
 
 #[derive(Debug)]
@@ -132,12 +137,17 @@ impl Guard {
             return Some(ClockDoubt::Behind(distance(self.wall, expected)));
         }
         let ahead = self.wall.saturating_since(self.earliest());
-        let stops = self.history.pending_stops(self.rules.downtime_max);
+        let ClockRules { downtime_max, wait } = self.rules;
+        let plausible = downtime_max.max(ClockRules::PLAUSIBLE_STOP);
+        let stops = |length_max, age| self.history.recent_stops(length_max, age);
+        let (pending, recent) = (stops(downtime_max, Duration::MAX), stops(plausible, wait));
         // Smaller jumps do not count either, but nobody has to know.
-        if ahead.saturating_sub(stops) > CLOCK_SKEW_MAX {
+        if ahead.saturating_sub(stops(plausible, Duration::MAX)) > CLOCK_SKEW_MAX {
             Some(ClockDoubt::Ahead(ahead))
+        } else if pending > CLOCK_SKEW_MAX {
+            Some(ClockDoubt::Stopped(pending))
         } else {
-            (stops > CLOCK_SKEW_MAX).then_some(ClockDoubt::Stopped(stops))
+            (recent > CLOCK_SKEW_MAX).then_some(ClockDoubt::UncountedStop(recent))
         }
     }
 }

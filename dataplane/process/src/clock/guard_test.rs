@@ -112,6 +112,24 @@ fn a_plausible_stop_counts_after_the_wait_even_over_several_starts() {
 }
 
 #[test]
+fn a_stop_that_must_not_count_is_reported_only_during_the_wait() {
+    let rules = ClockRules {
+        downtime_max: Duration::ZERO,
+        ..RULES
+    };
+    let mut machine = Machine::new();
+    machine.restart_at(START.plus(2 * DAY));
+    machine.guard.rules = rules;
+    assert_eq!(
+        machine.guard.doubt(),
+        Some(ClockDoubt::UncountedStop(2 * DAY))
+    );
+    machine.run(HOUR);
+    assert_eq!(machine.guard.doubt(), None);
+    assert!(!machine.has_expired());
+}
+
+#[test]
 fn a_longer_stop_frees_the_disk_after_one_retention_period() {
     let mut machine = Machine::new();
     machine.restart_at(START.plus(YEAR));

@@ -162,9 +162,12 @@ impl ClockHistory {
         })
     }
 
-    /// The total length of the stops that [`Self::accept_stops`] is going to accept.
-    pub(super) fn pending_stops(&self, downtime_max: Duration) -> Duration {
-        self.stops(downtime_max).map(|(_, gap, _)| gap).sum()
+    /// The total length of the stops of at most `downtime_max` that ended less than `age` ago.
+    pub(super) fn recent_stops(&self, downtime_max: Duration, age: Duration) -> Duration {
+        let recent = self
+            .stops(downtime_max)
+            .filter(|(_, _, since)| *since < age);
+        recent.map(|(_, gap, _)| gap).sum()
     }
 
     /// Counts the stops that ended at least `wait` ago as time that has passed.

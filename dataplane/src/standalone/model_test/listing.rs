@@ -7,8 +7,8 @@ use anabranch_domain::Timestamp;
 use anabranch_wire::Action;
 use serde_json::{Value, json};
 
-use super::Run;
-use super::model::{NumberKind, Shard, Stream, list, seconds, text};
+use super::model::{NumberKind, Record, Shard, Stream, list, seconds, text};
+use super::{HOUR, Run};
 
 impl Run<'_> {
     /// Brings the shards and the age of the records up to date.
@@ -103,7 +103,7 @@ impl Run<'_> {
         let shards = self.model.streams[name].shards.values();
         let arrivals: Vec<_> = shards
             .flat_map(|it| &it.records)
-            .map(super::model::Record::arrival)
+            .map(Record::arrival)
             .collect();
         let now = self.server.now();
         let arrival = self.pick(&arrivals).unwrap_or(now);
@@ -194,8 +194,9 @@ impl Run<'_> {
         assert_eq!(from, &at | &descendants);
         for (id, shard) in &stream.shards {
             let unexpired = &shard.records[shard.may_have_expired..];
-            let is_needed =
-                shard.ending.is_none() || unexpired.iter().any(|it| it.arrival() >= time);
+            // An arrival far after its put comes from a wrong clock.
+            let is_since = |it: &Record| (time..it.put_at.plus(HOUR)).contains(&it.arrival());
+            let is_needed = shard.ending.is_none() || unexpired.iter().any(is_since);
             assert!(from.contains(id) || !is_needed, "{id} is missing");
             let is_over = shard.seen_closed.is_some_and(|closed| closed < time);
             assert!(

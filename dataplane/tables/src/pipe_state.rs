@@ -328,10 +328,11 @@ mod tests {
 
     #[test]
     fn each_limit_is_exact() {
+        type Request = fn(usize) -> Value;
         fn entry(value: Value) -> Value {
-            json!({ "Entries": Value::from_iter([("a", value)]) })
+            json!({ "Entries": std::iter::once(("a", value)).collect::<Value>() })
         }
-        let cases: [(fn(usize) -> Value, usize, &str); 5] = [
+        let cases: [(Request, usize, &str); 5] = [
             (
                 |n| entry("x".repeat(n).into()),
                 ENTRY_BYTES_MAX - 2,

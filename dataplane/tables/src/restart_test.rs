@@ -15,7 +15,7 @@ const TABLES: [&str; 6] = ["one", "one", "one", "two", "ONE", "_tables"];
 const ATTRIBUTES: [&str; 4] = ["a", "b", "ends", "r"];
 const INDEXES: [&str; 4] = ["first", "second", "third", "FIRST"];
 /// Small enough that tables are often full.
-const TABLE_BYTES_MAX: u64 = 1200;
+const TABLE_BYTES_MAX: u64 = 500;
 
 struct Requests {
     rng: Rng,
@@ -47,7 +47,7 @@ impl Requests {
             8 => json!({ "NS": ["2", "1.0"] }),
             9 => json!({ "L": [self.value()] }),
             10 => json!({ "M": { "a": self.value() } }),
-            _ => json!({ "S": "x".repeat(self.rng.usize(..600)) }),
+            _ => json!({ "S": "x".repeat(self.rng.usize(..300)) }),
         }
     }
 
@@ -61,7 +61,8 @@ impl Requests {
     }
 
     fn put(&mut self, table: &str) -> Value {
-        let attributes = json!({ "a": self.value(), "b": self.value(), "ends": self.value() });
+        let ends = json!({ "N": (self.now_secs + self.rng.u64(..200)).to_string() });
+        let attributes = json!({ "a": self.value(), "b": self.value(), "ends": ends });
         let key = self.key(table);
         json!({ "TableName": table, "Item": self.with_some(key, 2, &attributes) })
     }
@@ -290,6 +291,11 @@ fn run(seed: u64, steps: usize, sent: &mut Vec<String>) -> usize {
         let created = attempts.find(|request| running.call("CreateTable", request).is_ok());
         sent.push(format!("CreateTable {}", created.expect("a valid request")));
     }
+    let expiry = json!({ "AttributeName": "ends", "Enabled": true });
+    running.ok(
+        "UpdateTimeToLive",
+        &json!({ "TableName": "one", "TimeToLiveSpecification": expiry }),
+    );
     let mut restarted = running.restarted();
     let mut accepted = 0;
     let mut last = requests.next();

@@ -134,7 +134,7 @@ impl Tables {
                 StoredKey::Definition { table } | StoredKey::Item { table } => Some(table),
                 _ => None,
             });
-        let mut names = Vec::from_iter(names.collect::<BTreeSet<_>>());
+        let mut names: Vec<_> = names.collect::<BTreeSet<_>>().into_iter().collect();
         // Of two names that differ only in case, only the first can be restored.
         names.sort_by_key(|table| std::cmp::Reverse(tables.sizes.get(table).items));
         for table in names {

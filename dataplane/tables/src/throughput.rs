@@ -64,8 +64,8 @@ fn add(definition: &Definition, described: &mut Value) {
     let provisioned = ["ReadCapacityUnits", "WriteCapacityUnits"]
         .map(|name| described["ProvisionedThroughput"][name].as_u64());
     described["WarmThroughput"] = json!({ "Status": "ACTIVE" });
-    for side in 0..2 {
-        let warm = requested(WARM[side]).or(provisioned[side].filter(|&it| it > 0));
+    for (side, provisioned) in provisioned.into_iter().enumerate() {
+        let warm = requested(WARM[side]).or(provisioned.filter(|&it| it > 0));
         described["WarmThroughput"][WARM[side]] = warm.unwrap_or(WARM_ON_DEMAND[side]).into();
         if let Some(most) = requested(ON_DEMAND[side]) {
             described["OnDemandThroughput"][ON_DEMAND[side]] = most.into();

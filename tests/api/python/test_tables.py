@@ -206,7 +206,8 @@ def test_requests_beyond_a_limit_are_rejected(dynamodb, table):
         dynamodb.put_item(TableName=table, Item=lease("s"), ConditionExpression="(" * 4000 + "a=b")
     with k.refused("ValidationException", contains="Item size has exceeded"):
         dynamodb.put_item(TableName=table, Item={**lease("s"), "data": {"S": "x" * 410_000}})
-    dynamodb.put_item(TableName=table, Item={**lease("s"), "data": {"S": "x" * 409_000}}, ConditionExpression="NOT " * 300 + "a<>b")
+    largest = {**lease("s"), "data": {"S": "x" * 409_000}}
+    dynamodb.put_item(TableName=table, Item=largest, ConditionExpression="NOT " * 300 + "a<>b")
 
 
 def test_a_full_table_keeps_its_leases():

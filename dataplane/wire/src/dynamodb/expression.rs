@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn each_limit_is_exact() {
-        let cases: [(fn(usize) -> String, usize, &str); 6] = [
+        type Expression = fn(usize) -> String;
+        let cases: [(Expression, usize, &str); 6] = [
             (|n| "a".repeat(n), 4096, "expression size: 4097"),
             (|n| "(".repeat(n), 300, "300 levels"),
             (|n| "not ".repeat(n) + "a=b", 300, "300 levels"),

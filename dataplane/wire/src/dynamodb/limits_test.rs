@@ -1,6 +1,8 @@
 use serde_json::{Value, json};
 
-use super::TableOperation::*;
+use super::TableOperation::{
+    BatchWriteItem, GetItem, ListTables, Query, Scan, TagResource, TransactWriteItems,
+};
 use super::*;
 
 fn checked(operation: TableOperation, request: &Value) -> Result<CheckedRequest, InvalidRequest> {
@@ -29,7 +31,11 @@ fn every_request_names_its_tables() {
     ];
     for (operation, request, tables) in cases {
         let named = checked(operation, &request).expect("valid").tables;
-        assert_eq!(Vec::from_iter(named).join(" "), tables, "{request}");
+        assert_eq!(
+            named.into_iter().collect::<Vec<_>>().join(" "),
+            tables,
+            "{request}"
+        );
     }
 }
 
@@ -80,7 +86,8 @@ fn condition(placeholder: &str, uses: usize, member: &str, value: &str) -> Strin
 fn each_limit_is_exact() {
     const VALUES: &str = "ExpressionAttributeValues";
     const NAMES: &str = "ExpressionAttributeNames";
-    let cases: [(fn(usize) -> String, usize, &str); 17] = [
+    type Request = fn(usize) -> String;
+    let cases: [(Request, usize, &str); 17] = [
         (
             |n| put(&nested(1, &flags(n))).replace("Item", "Key"),
             99,

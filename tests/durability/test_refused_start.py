@@ -65,7 +65,8 @@ def test_a_lost_key_file_is_not_replaced_while_records_need_it(server, new_strea
     kinesis, stream = k.client(server.start()), new_stream(server, 1)
     encryption = {"StreamName": stream, "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
     # Neither the catalog nor the ends of the log show that a record is encrypted.
-    for change, data in ((None, b"before"), (kinesis.start_stream_encryption, b"secret"), (kinesis.stop_stream_encryption, b"after")):
+    start, stop = kinesis.start_stream_encryption, kinesis.stop_stream_encryption
+    for change, data in ((None, b"before"), (start, b"secret"), (stop, b"after")):
         if change:
             change(**encryption)
             k.wait_active(kinesis, stream)

@@ -145,12 +145,12 @@ spec:
                     description: Whether the pipe bisects a rejected batch until it has found the record at fault. Bisecting does not use up `attempts`.
                     type: boolean
                   maxAge:
-                    description: Age at which a rejected record is dead-lettered or discarded, such as `12h`. Defaults to no limit.
+                    description: Age at which a rejected record is dead-lettered or discarded, such as `12h` or `7d`. Defaults to no limit.
                     maxLength: 8
                     type: string
                     x-kubernetes-validations:
                     - message: 'retry.maxAge must be between 60s and 8760h: for example 12h. Remove it to retry without a limit'
-                      rule: self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')
+                      rule: self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')
                 type: object
               stream:
                 description: Name of the stream in the Kinesis API.

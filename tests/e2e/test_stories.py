@@ -223,7 +223,7 @@ def test_survives_operator_restarts_during_a_reshard(installation: Installation)
     ("spec", "sentence"),
     [
         ({"shards": 0}, "shards must be between 1 and 10000"),
-        ({"retention": "7d"}, "for example 168h"),
+        ({"retention": "1w"}, "for example 168h"),
         ({"replication": {"factor": 2}}, "replication.factor must be 1, 3 or 5"),
         ({"maxRecordSize": "20Mi"}, "for example 4Mi"),
     ],

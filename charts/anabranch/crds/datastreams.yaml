@@ -482,12 +482,12 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               retention:
                 default: 24h
-                description: 'How long records are kept: whole hours from `24h` to `8760h` (one year).'
+                description: 'How long records are kept: whole hours from `24h` to `8760h`, or days from `1d` to `365d`.'
                 maxLength: 16
                 type: string
                 x-kubernetes-validations:
-                - message: 'retention must be between 24h and 8760h in whole hours: for example 168h for one week'
-                  rule: self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')
+                - message: 'retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d'
+                  rule: self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')
               shardLevelMetrics:
                 description: |-
                   Shard-level metrics of enhanced monitoring: any of `IncomingBytes`, `IncomingRecords`, `OutgoingBytes`,

@@ -144,7 +144,7 @@ pub enum ManifestError {
         /// `stream` or `pipe`.
         what: &'static str,
         /// Location of the first document.
-        first: DocumentLocation,
+        first: Box<DocumentLocation>,
     },
 }
 
@@ -305,7 +305,7 @@ impl Reader {
                 path,
                 name: name.to_owned(),
                 what,
-                first: first.clone(),
+                first: Box::new(first.clone()),
             });
         }
         self.defined_in.insert(key, location);

@@ -143,8 +143,7 @@ impl Namespace {
             EventRecorder::new(client.clone(), &options.pod_name, tasks.shutdown.clone());
         tasks.spawn(watch_reshards(events.clone(), Arc::clone(&catalog)));
         tasks.spawn(send_events);
-        let addresses = KnownAddresses::new(self.name.clone(), settings.shard_port);
-        let known_addresses = Arc::new(addresses);
+        let known_addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
         let (updated, namespace) = (Arc::clone(&known_addresses), self.name.clone());
         let pod_client = client.clone();
         tasks.spawn(async move {

@@ -79,10 +79,10 @@ pub(crate) fn first_after(
             return Ok(None);
         }
         let probe = unknown.saturating_add(step).min(end - 1);
-        match time_of(probe)? {
-            Some(time) => break (probe, time),
-            None => (unknown, step) = (probe, step.saturating_mul(2)),
+        if let Some(time) = time_of(probe)? {
+            break (probe, time);
         }
+        (unknown, step) = (probe, step.saturating_mul(2));
     };
     while unknown + 1 < known.0 {
         let middle = unknown.midpoint(known.0);

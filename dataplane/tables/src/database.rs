@@ -27,7 +27,7 @@ pub(crate) struct Database {
     pub vector_indexes: VectorIndexLifecycle,
 }
 
-/// Runs an action of the library. With SQLite, none waits.
+/// Runs an action of the library. With `SQLite`, none waits.
 pub(crate) fn run<T>(action: impl Future<Output = dynoxide::Result<T>>) -> Result<T, Refusal> {
     match pin!(action).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => Ok(output?),
@@ -50,7 +50,7 @@ impl Database {
         Ok(run(described)?.table)
     }
 
-    /// Whether SQLite takes the name for a new table. It ignores case, and it and the library have tables of their own.
+    /// Whether `SQLite` takes the name for a new table. It ignores case, and it and the library have tables of their own.
     pub(crate) fn is_name_free(&self, table: &str) -> Result<bool, Refusal> {
         let is_free = self.storage.create_data_table(table).is_ok();
         if is_free {

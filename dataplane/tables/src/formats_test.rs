@@ -94,8 +94,8 @@ fn all_that_a_release_has_stored_is_restored() {
         json!({ "IndexName": name, "KeySchema": key, "Projection": { "ProjectionType": "ALL" } })
     };
     let mut indexed = parsed(DEFINITION);
-    let indexes = (0..21).map(|number| index(&format!("index{number}")));
-    indexed["create"]["GlobalSecondaryIndexes"] = indexes.collect();
+    let too_many = (0..21).map(|number| index(&format!("index{number}")));
+    indexed["create"]["GlobalSecondaryIndexes"] = too_many.collect();
     let attributes = indexed["create"]["AttributeDefinitions"].as_array_mut();
     let attributes = attributes.expect("a list");
     attributes

@@ -191,9 +191,9 @@ fn stored<'a>(
 fn executed<T: DeserializeOwned>(body: &[u8], execute: impl FnOnce(T) -> Changed) -> Executed {
     let input = pipe_limits::check(body)
         .and_then(|()| serde_json::from_slice(body).map_err(|error| error.to_string()));
-    let changed = input.and_then(execute);
-    let is_ok = changed.is_ok();
-    let (body, changes) = changed.unwrap_or_else(|message| {
+    let outcome = input.and_then(execute);
+    let is_ok = outcome.is_ok();
+    let (body, changes) = outcome.unwrap_or_else(|message| {
         let error = json!({ "__type": "ValidationException", "message": message });
         (error.to_string().into(), Vec::new())
     });

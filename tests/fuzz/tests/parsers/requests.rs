@@ -171,11 +171,11 @@ fn fuzz_signatures() {
             uri: &uri,
             headers: &headers.collect(),
         };
-        let verified = sigv4::parse(&head).and_then(|authorization| {
+        let outcome = sigv4::parse(&head).and_then(|authorization| {
             let claim = verifier.check(&authorization, &head, now)?;
             verifier.verify(&claim, &head, b"{}", &SecretKey::new("secret"))
         });
-        Some(verified.expect_err("no input knows the secret"))
+        Some(outcome.expect_err("no input knows the secret"))
     });
 }
 

@@ -151,12 +151,15 @@ def test_a_start_a_year_ahead_deletes_nothing_and_its_damage_ends(server, clock,
     server.stop()
     if not has_history:
         (server.data_dir / "clock.json").unlink()
+        # The report lasts for ten retention intervals.
+        server.extra_args = []
     restart_at(server, clock, "+365d")
-    wait_for_doubt(server, "ahead")
+    wait_for_doubt(server, "ahead" if has_history else "stopped")
     assert "the system clock may be wrong" in server.log()
     keys = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_REGION": "us-east-1"}
     status = subprocess.run([binary(), "status", "--endpoint-url", server.endpoint], env=keys, capture_output=True, text=True)
-    assert "The clock has jumped 365 days ahead" in status.stdout, status.stderr
+    expected = "The clock has jumped 365 days ahead" if has_history else "the newest record was 365 days old"
+    assert expected in status.stdout, status.stderr
     put(kinesis, stream, "meanwhile")
     assert (stored(kinesis, stream), stored(kinesis, closed)) == (["before", "meanwhile"], ["parent"])
 

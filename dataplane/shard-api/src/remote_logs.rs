@@ -77,8 +77,17 @@ impl ShardLogs for RemoteShards {
             for pod in &target.shard.replicas {
                 let mut client = self.client(pod).map_err(status_error(target))?;
                 let response = call_pod(target, client.facts(request.clone())).await?;
-                if matches!(response.outcome, Some(Outcome::Facts(facts)) if facts.has_records) {
-                    return Ok(true);
+                match response.outcome {
+                    Some(Outcome::Facts(facts)) if facts.has_records => return Ok(true),
+                    Some(Outcome::Facts(_)) => {}
+                    Some(Outcome::Refused(refused)) if refused.reason() == Reason::NoReplica => {}
+                    Some(Outcome::Refused(refused)) => return Err(pod_error(target, refused.text)),
+                    None => {
+                        return Err(pod_error(
+                            target,
+                            "the pod's response has no outcome".to_owned(),
+                        ));
+                    }
                 }
             }
             Ok(false)

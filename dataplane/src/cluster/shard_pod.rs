@@ -5,6 +5,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
@@ -102,7 +103,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
-    let pages = admin(Arc::clone(&store), shards, store_metrics.clone(), registry);
+    let mut pages = admin(Arc::clone(&store), shards, store_metrics.clone(), registry);
+    let is_serving = not_ready_until_set(&mut pages);
     let pages = pages.service_with_liveness(AdminPages::new(), liveness(Arc::clone(&store)));
     if let Some(address) = options.admin_listen {
         let connections =
@@ -110,7 +112,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         tasks.spawn(connections.serve(bind(address).await?, pages, None));
     }
     let listener = bind(options.listen).await?;
-    info!(listen = %listener.local_addr()?, pod = %options.pod, "ready");
+    let listening = listener.local_addr()?;
     let service = ShardServer {
         served: Arc::clone(&served),
         manifest: Arc::clone(&manifest),
@@ -146,6 +148,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         .add_service(replicas.into_service())
         .serve_with_incoming_shutdown(incoming(listener, tls, connections), ending);
     let serving = tokio::spawn(serving);
+    is_serving.store(true, Ordering::Relaxed);
+    info!(listen = %listening, pod = %options.pod, "ready");
     let signal = signal.await?;
     info!(signal, "stopping");
     // Move the leaders before refusing requests, so that writes continue at the new leaders without an error.
@@ -162,6 +166,20 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     served.registry.stop().await;
     info!("stopped");
     Ok(())
+}
+
+/// Fails `/readyz` until the returned flag is set. A rollout stops the next pod as soon as this one is ready.
+fn not_ready_until_set(admin: &mut anabranch_process::Admin) -> Arc<AtomicBool> {
+    let is_serving = Arc::new(AtomicBool::new(false));
+    let (flag, readiness) = (Arc::clone(&is_serving), Arc::clone(&admin.readiness));
+    admin.readiness = Arc::new(move || {
+        if flag.load(Ordering::Relaxed) {
+            readiness()
+        } else {
+            Err("the pod is starting".to_owned())
+        }
+    });
+    is_serving
 }
 
 /// The guarded clock of this pod. The majority of the pods that share shards with it overrules its system clock.

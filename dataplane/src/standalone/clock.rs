@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
+use anabranch_domain::quota::RETENTION_HOURS_MIN;
 use anabranch_domain::{InitialState, ShardUid};
 use anabranch_process::{Clock, ClockDoubt, ClockRules, GuardedClock, StateCache};
 use anabranch_shard::ShardRegistry;
@@ -95,8 +96,15 @@ impl ClockKeeper {
             }
             if is_changed || check.is_multiple_of(CHECKS_PER_SAVE) {
                 let snapshot = catalog.snapshot();
-                let hours = snapshot.streams.values().map(|it| it.retention_hours).max();
-                if let Some(hours) = hours {
+                // An empty catalog may only be unknown so far. Internal streams are not trimmed by age.
+                if !snapshot.streams.is_empty() {
+                    let streams = snapshot
+                        .streams
+                        .values()
+                        .filter(|it| !it.name.is_internal());
+                    let hours = streams.fold(RETENTION_HOURS_MIN, |hours, it| {
+                        hours.max(it.retention_hours)
+                    });
                     self.clock.forget(Duration::from_hours(hours.into()));
                 }
                 self.save().await;

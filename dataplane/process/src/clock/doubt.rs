@@ -10,6 +10,8 @@ pub enum ClockDoubt {
     Stopped(Duration),
     /// The same, but the stop does not count. Reported only during the wait.
     UncountedStop(Duration),
+    /// There is no history, and the newest record is this old. That time does not count. Reported only during the wait.
+    Idle(Duration),
     /// The clock has jumped ahead by this much. The jump does not count towards the age of records.
     Ahead(Duration),
     /// The clock is this far behind the time that it has shown before.
@@ -25,7 +27,7 @@ impl ClockDoubt {
     /// The label of the metric.
     pub const fn reason(self) -> &'static str {
         match self {
-            Self::Stopped(_) | Self::UncountedStop(_) => "stopped",
+            Self::Stopped(_) | Self::UncountedStop(_) | Self::Idle(_) => "stopped",
             Self::Ahead(_) => "ahead",
             Self::Behind(_) => "behind",
             Self::Outvoted(_) => "outvoted",
@@ -35,6 +37,7 @@ impl ClockDoubt {
     pub const fn size(self) -> Duration {
         let (Self::Stopped(size)
         | Self::UncountedStop(size)
+        | Self::Idle(size)
         | Self::Ahead(size)
         | Self::Behind(size)
         | Self::Outvoted(size)) = self;
@@ -46,7 +49,9 @@ impl ClockDoubt {
             Self::Stopped(_) => {
                 "If the clock is wrong, correct it or stop the server now. Otherwise do nothing."
             }
-            Self::UncountedStop(_) => "If the clock is wrong, correct it. Otherwise do nothing.",
+            Self::UncountedStop(_) | Self::Idle(_) => {
+                "If the clock is wrong, correct it. Otherwise do nothing."
+            }
             Self::Ahead(_) => {
                 "If the clock is wrong, correct it. If it is right, wait for one retention period, or restart once with \
                  --trust-clock to free the disk now."
@@ -75,6 +80,10 @@ impl fmt::Display for ClockDoubt {
             Self::UncountedStop(_) => write!(
                 f,
                 "By the clock, the server was stopped for {size}: records are kept that much longer."
+            ),
+            Self::Idle(_) => write!(
+                f,
+                "By the clock, the newest record was {size} old at the start: that time does not count towards retention."
             ),
             Self::Ahead(_) => write!(
                 f,

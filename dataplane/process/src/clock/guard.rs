@@ -74,6 +74,7 @@ impl Guard {
         }
         if let Some(newest) = stored.iter().filter(|time| **time <= limit).max() {
             self.resume(ClockHistory::starting_at(self.wall.min(*newest)));
+            self.history.mark_inferred();
         }
     }
 
@@ -141,9 +142,12 @@ impl Guard {
         let plausible = downtime_max.max(ClockRules::PLAUSIBLE_STOP);
         let stops = |length_max, age| self.history.recent_stops(length_max, age);
         let (pending, recent) = (stops(downtime_max, Duration::MAX), stops(plausible, wait));
+        let (idle, since_idle) = self.history.inferred_stop(plausible).unwrap_or_default();
         // Smaller jumps do not count either, but nobody has to know.
-        if ahead.saturating_sub(stops(plausible, Duration::MAX)) > CLOCK_SKEW_MAX {
+        if ahead.saturating_sub(stops(plausible, Duration::MAX) + idle) > CLOCK_SKEW_MAX {
             Some(ClockDoubt::Ahead(ahead))
+        } else if !idle.is_zero() && since_idle < wait {
+            Some(ClockDoubt::Idle(idle))
         } else if pending > CLOCK_SKEW_MAX {
             Some(ClockDoubt::Stopped(pending))
         } else {

@@ -179,6 +179,13 @@ fn without_a_history_the_stored_times_show_the_stop() {
     guard.resume_after(&[START.minus(HOUR), START]);
     assert_eq!(guard.horizon(DAY), START.minus(DAY));
     assert!(guard.is_confirmed());
+    assert_eq!(guard.doubt(), Some(ClockDoubt::Idle(YEAR)));
+    let wall = START.plus(YEAR);
+    let mut machine = Machine { guard, wall };
+    machine.run(HOUR);
+    machine.restart_at(machine.wall);
+    assert_eq!(machine.guard.doubt(), None, "no jump was observed");
+    assert!(!machine.has_expired());
     let mut guard = Guard::new(START, RULES);
     guard.resume_after(&[START, START.plus(YEAR)]);
     assert_eq!((guard.now(), guard.horizon(DAY)), (START, START.minus(DAY)));

@@ -29,6 +29,9 @@ struct Span {
     millis: u64,
     /// The process did not run during the jump to `from`, so that time may really have passed.
     is_after_stop: bool,
+    /// The span before is only the time of the newest record, so the jump may also be time without writes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_after_record: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -81,6 +84,7 @@ impl ClockHistory {
                 from,
                 millis: 0,
                 is_after_stop: false,
+                is_after_record: false,
             },
         }
     }
@@ -105,6 +109,7 @@ impl ClockHistory {
             from: to,
             millis: 0,
             is_after_stop: is_after_stop && !is_back,
+            is_after_record: false,
         };
         if is_back {
             // What looked like a stop may have been the error that this jump corrects.
@@ -168,6 +173,23 @@ impl ClockHistory {
             .stops(downtime_max)
             .filter(|(_, _, since)| *since < age);
         recent.map(|(_, gap, _)| gap).sum()
+    }
+
+    /// Marks the last stop as inferred from the newest record.
+    pub(super) const fn mark_inferred(&mut self) {
+        self.current.is_after_record = self.current.is_after_stop;
+    }
+
+    /// The length of the inferred stop and the time since it, if it is longer than `length_min`.
+    pub(super) fn inferred_stop(&self, length_min: Duration) -> Option<(Duration, Duration)> {
+        let is_inferred = |before: usize| {
+            self.spans()
+                .nth(before + 1)
+                .is_some_and(|it| it.is_after_record)
+        };
+        let mut stops = self.stops(Duration::MAX);
+        let stop = stops.find(|(before, gap, _)| *gap > length_min && is_inferred(*before));
+        stop.map(|(_, gap, since)| (gap, since))
     }
 
     /// Counts the stops that ended at least `wait` ago as time that has passed.

@@ -334,6 +334,9 @@ impl ShardService for ShardServer {
                             ..messages::facts_to(&summary)
                         })
                     }
+                    Err(gone @ ReadError::Gone) => {
+                        Outcome::Refused(refused(Reason::NoReplica, gone))
+                    }
                     Err(failed) => Outcome::Refused(refused(Reason::Failed, failed)),
                 }
             }

@@ -17,7 +17,7 @@ use anabranch_wire::shapes::{
     GetShardIteratorInput, GetShardIteratorOutput, PutRecordsInput, PutRecordsOutput,
     PutRecordsRequestEntry, RegisterStreamConsumerInput, StartingPosition, SubscribeToShardInput,
 };
-use anabranch_wire::{Blob, Codec, Request, Text, decode_response};
+use anabranch_wire::{Blob, Codec, ErrorKind, Request, Text, decode_response};
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -123,7 +123,13 @@ impl Gateway {
 
     async fn answer(&self, request: Request) -> Result<OperationOutput, String> {
         let answer = dispatch(&self.services, &self.caller, Codec::Cbor, request).await;
-        answer.map_err(|error| format!("{error:?}"))
+        answer.map_err(|error| {
+            // The clients send only positions that a gateway has issued.
+            if error.kind == ErrorKind::InvalidArgumentException {
+                crate::trace::violated("positions are honoured", &format!("{error:?}"));
+            }
+            format!("{error:?}")
+        })
     }
 
     async fn ask(&self, request: Request) -> Result<Bytes, String> {

@@ -25,6 +25,7 @@ use thiserror::Error;
 pub use u192::SequenceNumberText;
 use u192::U192;
 
+use crate::retention::CLOCK_SKEW_MAX;
 use crate::{ShardId, Timestamp};
 
 /// The text is not a sequence number.
@@ -64,8 +65,6 @@ impl SequenceNumber {
     const CREATED_SECS_END: u64 = 16_025_175_000;
     /// Nine hexadecimal digits.
     const TIME_SECS_MAX: u64 = 0xf_ffff_ffff;
-    /// How long after the arrival of a record a lagging replica may still have sent an event without it.
-    const LAG_SECS_MAX: u64 = 10;
 
     /// The `StartingSequenceNumber` of a shard, which is less than those of its records.
     pub fn starting(shard_created: Timestamp, shard: ShardId) -> Self {
@@ -137,9 +136,10 @@ impl SequenceNumber {
         }
     }
 
-    /// Whether this number can have been issued before a reader got the record `next`.
+    /// Whether this number can have been issued before a reader got the record `next`. Its time can be later than that
+    /// arrival, by the lag of a replica and the clock of a gateway.
     pub const fn can_precede(&self, next: &Self) -> bool {
-        self.time_secs <= next.time_secs + Self::LAG_SECS_MAX
+        self.time_secs <= next.time_secs + CLOCK_SKEW_MAX.as_secs()
     }
 
     /// When the shard was created, in seconds since the Unix epoch.

@@ -129,8 +129,8 @@ fn a_number_that_is_older_than_its_record_is_foreign() {
     ] {
         assert_eq!(given.relation_to(&at(7, 200)), relation, "{given:?}");
     }
-    assert!(at(7, 310).can_precede(&at(8, 300)));
-    assert!(!at(7, 311).can_precede(&at(8, 300)));
+    assert!(at(7, 1_200).can_precede(&at(8, 300)));
+    assert!(!at(7, 1_201).can_precede(&at(8, 300)));
 }
 
 fn any_number() -> impl Strategy<Value = SequenceNumber> {

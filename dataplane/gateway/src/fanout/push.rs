@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_consumers::Lease;
+use anabranch_domain::SequenceNumber;
 use anabranch_domain::catalog::{Consumer, Shard, Stream as KinesisStream};
-use anabranch_domain::{SequenceNumber, Timestamp};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume,
 };
@@ -295,7 +295,7 @@ impl PushState {
         self.rate_limit.charge(rendered.counted_bytes);
         self.heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
         self.next = batch.next;
-        self.continuation = self.continuation_after(batch, now);
+        self.continuation = self.continuation_after(batch);
         let is_last = self.is_last(batch);
         if is_last {
             self.push.set_position(Lease::SHARD_END.to_owned());
@@ -321,12 +321,14 @@ impl PushState {
 
     /// The sequence number from which the client can continue, with `AT_SEQUENCE_NUMBER` or `AFTER_SEQUENCE_NUMBER`. It
     /// lies between the last record that was sent and the next, and also advances without records.
-    fn continuation_after(&self, batch: &ReadBatch, now: Timestamp) -> SequenceNumber {
+    fn continuation_after(&self, batch: &ReadBatch) -> SequenceNumber {
         let shard = &self.push.shard;
         let before = match batch.next.ordinal.checked_sub(1) {
             Some(last) if last >= self.continuation.ordinal_after() => {
                 // Without an arrival, the read has passed expired records.
-                let arrival = batch.last_arrival().unwrap_or(now);
+                let arrival = batch
+                    .last_arrival()
+                    .unwrap_or(batch.high_watermark.last_arrival);
                 SequenceNumber::record(shard.created, shard.id, last, arrival)
             }
             _ => self.continuation,

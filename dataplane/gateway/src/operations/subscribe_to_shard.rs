@@ -69,7 +69,7 @@ pub(crate) async fn execute(
     let resume = located.map_err(read_error)?;
     let started_at = match start {
         Start::Number { number, .. } if number.ordinal_after() == resume.ordinal => number,
-        _ => checkpoint::number_before(services, (&stream, &shard), resume.ordinal).await,
+        _ => checkpoint::number_before(services, (&stream, &shard), resume.ordinal).await?,
     };
     let key = SubscriptionKey {
         consumer_arn: input.consumer_arn,

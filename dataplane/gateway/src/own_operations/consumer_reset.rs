@@ -108,7 +108,7 @@ async fn new_leases(
             let what = "cannot find the new position of a consumer";
             read_error(services, (stream, shard), &failed, what)
         })?;
-        let checkpoint = number_before(services, (stream, shard), position.ordinal).await;
+        let checkpoint = number_before(services, (stream, shard), position.ordinal).await?;
         items.push(item(application, shard, &checkpoint, now));
     }
     Ok(items)

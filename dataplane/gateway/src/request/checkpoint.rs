@@ -151,20 +151,25 @@ pub(crate) async fn number_before(
     services: &Services,
     (stream, shard): (&Stream, &Shard),
     ordinal: u64,
-) -> SequenceNumber {
+) -> Result<SequenceNumber, ApiError> {
     let Some(last) = ordinal.checked_sub(1) else {
-        return shard.starting_sequence_number();
+        return Ok(shard.starting_sequence_number());
     };
     let lookup = Lookup {
         services,
         stream,
         shard,
     };
-    match lookup.find(last).await {
-        Ok(Found::Record { arrival }) => lookup.number(last, arrival),
-        // A later time denotes the same position.
-        _ => lookup.number(last, services.now()),
+    if let Found::Record { arrival } = lookup.find(last).await? {
+        return Ok(lookup.number(last, arrival));
     }
+    // Another replica may still have the record. It accepts each time from that arrival to the next one.
+    let time = match lookup.find(ordinal).await? {
+        Found::Record { arrival } => arrival,
+        Found::End(end) => end.last_arrival,
+        Found::Lost => services.now(),
+    };
+    Ok(lookup.number(last, time))
 }
 
 /// Where a read with `iterator` starts. Rejects an iterator from before a restore if its last record is lost.

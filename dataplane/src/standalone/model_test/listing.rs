@@ -222,11 +222,12 @@ fn check_ranges(stream: &Stream) {
         .filter(|shard| shard.ending.is_none());
     let mut ranges: Vec<_> = open.map(|shard| &shard.range).collect();
     ranges.sort_by_key(|range| range.start());
-    let end = ranges.iter().fold(Some(0), |next, range| {
+    let mut next = Some(0);
+    for range in &ranges {
         assert_eq!(next, Some(*range.start()), "{ranges:?}");
-        range.end().checked_add(1)
-    });
-    assert_eq!(end, None, "{ranges:?}");
+        next = range.end().checked_add(1);
+    }
+    assert_eq!(next, None, "{ranges:?}");
     for shard in stream.shards.values() {
         for parent in shard.parents.iter().filter_map(|id| stream.shards.get(id)) {
             assert!(

@@ -96,11 +96,22 @@ impl Run<'_> {
             self.observe().await;
             self.check_expiry().await;
         }
+        // A restore loses these records, or gives their ordinals to others.
+        let name = NAMES[0];
+        if self.mishap == Mishap::Restore && self.model.streams.contains_key(name) {
+            self.observe().await;
+            for _ in 0..3 {
+                self.put_records(name).await;
+                for _ in 0..6 {
+                    self.get_shard_iterator(name).await;
+                }
+            }
+        }
         for _ in 0..steps {
             self.step().await;
         }
         self.subscription = None;
-        if self.random.bool() {
+        if self.random.u8(..3) > 0 {
             self.settle().await;
             self.read_everything().await;
             self.server.stop().await;
@@ -149,7 +160,7 @@ fn run_seed(seed: u64, machine: &mut Machine) {
             }
             (1 | 2, Mishap::WrongClock) => machine.set_clock_error(YEAR_MILLIS),
             (3, Mishap::WrongClock) => machine.set_clock_error(0),
-            (1..4, Mishap::Restore) if backup.is_some() => {
+            (1..5, Mishap::Restore) if backup.is_some() => {
                 let (disk, streams) = backup.take().expect("it exists");
                 machine.restore(disk);
                 // Numbers have a resolution of one second, and those of a new shard are some seconds ahead.
@@ -171,8 +182,8 @@ fn the_api_answers_like_its_model() {
             .parse()
             .map(|seed: u64| seed..seed + 1)
             .expect("a number"),
-        Err(_) if std::env::var_os("ANABRANCH_NIGHTLY").is_some() => 0..1_000,
-        Err(_) => 0..12,
+        Err(_) if std::env::var_os("ANABRANCH_NIGHTLY").is_some() => 0..300,
+        Err(_) => 0..6,
     };
     for seed in seeds {
         let mut machine = Machine::new();

@@ -11,7 +11,9 @@ use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use super::model::{Cursor, Fate, Next, NumberKind, ShardIterator, list, seconds, text};
+use super::model::{
+    Checkpoint, Cursor, Fate, Next, NumberKind, ShardIterator, list, seconds, text,
+};
 use super::{HOUR, Run};
 
 const LIFETIME: Duration = Duration::from_mins(5);
@@ -105,6 +107,15 @@ impl Run<'_> {
     fn start_at_a_number(&mut self, name: &'static str) -> Start {
         let checkpoints = self.model.checkpoints.iter();
         let checkpoints: Vec<_> = checkpoints.filter(|it| it.cursor.stream == name).collect();
+        // Most numbers are those of records that still exist.
+        let wanted = self.random.u8(..4);
+        let is_rare = |it: &&Checkpoint| match wanted {
+            0 => it.kind == NumberKind::Continuation,
+            1 => self.model.fate(&it.cursor) == Fate::Lost,
+            _ => false,
+        };
+        let rare: Vec<_> = checkpoints.iter().copied().filter(is_rare).collect();
+        let checkpoints = if rare.is_empty() { checkpoints } else { rare };
         let checkpoint = Self::pick_recent(self.random, &checkpoints).expect("shards have numbers");
         let checkpoint = checkpoint.clone();
         let mut cursor = checkpoint.cursor;
@@ -118,6 +129,11 @@ impl Run<'_> {
                 _ => true,
             };
             fate = if is_own { Fate::Valid } else { Fate::Lost };
+            if checkpoint.kind == NumberKind::Ending {
+                // The end can be listed before the answer to the last put is there.
+                let count = shard.records.len();
+                cursor = self.model.cursor(name, &cursor.shard, count);
+            }
         }
         let is_after = self.random.bool();
         if let (Fate::Valid, NumberKind::Record, false, Next::Index { index, .. }) =
@@ -191,7 +207,9 @@ impl Run<'_> {
         let cursor = iterator.cursor;
         let (before, fate) = (self.server.now(), self.model.fate(&cursor));
         let was_closed = fate == Fate::Valid && self.model.shard(&cursor).ending.is_some();
-        let may_be_expired = before > iterator.issued.start().plus(LIFETIME);
+        // To a clock that went back, an iterator can look like one from before a restore.
+        let may_be_expired =
+            before > iterator.issued.start().plus(LIFETIME) || self.machine.had_wrong_clock;
         let is_expired = before > iterator.issued.end().plus(LIFETIME);
         let answer = self.server.call(Action::GetRecords, request).await;
         self.observe().await;
@@ -199,7 +217,7 @@ impl Run<'_> {
             (Fate::Valid, Ok(page)) if !is_expired => page,
             (_, Err(EXPIRED)) if may_be_expired => return,
             (Fate::Deleted, Err(NOT_FOUND))
-            | (Fate::Lost | Fate::Undecided, Err(EXPIRED))
+            | (Fate::Deleted | Fate::Lost | Fate::Undecided, Err(EXPIRED))
             | (Fate::Undecided, Ok(_)) => return,
             (fate, answer) => panic!("{cursor:?} is {fate:?}, the answer is {answer:?}"),
         };
@@ -315,7 +333,11 @@ impl Run<'_> {
         continuation.clone_into(&mut subscription.continuation);
         self.model
             .keep(continuation, NumberKind::Continuation, next.clone());
+        let name = next.stream;
         self.subscription = Some((subscription, next));
+        for _ in 0..3 {
+            self.get_shard_iterator(name).await;
+        }
     }
 
     /// Reads all shards from their start.

@@ -48,6 +48,11 @@ pub trait StateMachine: Send + 'static {
         now: Timestamp,
     ) -> Result<Executed, StateError>;
 
+    /// Whether a request can take long although it [is short](Restore::is_short), because of the values that it reads.
+    fn has_large_values(&self) -> bool {
+        false
+    }
+
     /// Removes what has expired. Called about once a minute. `now` has certainly come.
     fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change>;
 }

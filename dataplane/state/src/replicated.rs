@@ -203,7 +203,8 @@ impl Loaded {
     /// Executes a request unless another one is being executed.
     fn try_execute(&self, request: &StateRequest, now: Timestamp) -> Option<Execution> {
         let guard = self.state.try_lock().ok()?;
-        Some(self.execute(guard, request, now))
+        let is_slow = (guard.as_ref()).is_some_and(|state| state.machine.has_large_values());
+        (!is_slow).then(|| self.execute(guard, request, now))
     }
 
     /// Executes a request in memory.

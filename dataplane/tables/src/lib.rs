@@ -8,6 +8,7 @@
 //! * The stored values follow from the DynamoDB API, not from the library.
 //! * After each request, the database in memory is what a restart would create from the stored values.
 
+mod condition_size;
 mod database;
 mod definition;
 mod error;

@@ -8,9 +8,11 @@ use dynoxide::actions::{batch_get_item, query, scan, transact_get_items};
 use memchr::memmem;
 use serde_json::json;
 
+use crate::condition_size::{Condition, check_reads};
 use crate::database::run;
 use crate::error::{Refusal, parse};
 use crate::item_key::ItemKey;
+use crate::stored_keys;
 use crate::tables::{Changed, Tables, read};
 
 /// The stored items that a batch or transaction reads: 16 MiB of JSON, and the attribute values in it.
@@ -101,7 +103,11 @@ impl Tables {
         read(&output)
     }
 
-    pub(crate) fn query(&self, body: &[u8], checked: &CheckedRequest) -> Changed {
+    pub(crate) fn query(&self, body: &[u8], checked: &CheckedRequest, values: &Values) -> Changed {
+        let request: query::QueryRequest = parse(body)?;
+        let names = request.expression_attribute_names.as_ref();
+        let filter = Condition::new(request.filter_expression.as_deref(), names);
+        self.check_filter(&filter, &request.table_name, values)?;
         read(&self.page(checked, |limit| {
             let mut request: query::QueryRequest = parse(body)?;
             request.limit = limit(request.limit);
@@ -110,13 +116,32 @@ impl Tables {
         })?)
     }
 
-    pub(crate) fn scan(&self, body: &[u8], checked: &CheckedRequest) -> Changed {
+    pub(crate) fn scan(&self, body: &[u8], checked: &CheckedRequest, values: &Values) -> Changed {
+        let request: scan::ScanRequest = parse(body)?;
+        let names = request.expression_attribute_names.as_ref();
+        let filter = Condition::new(request.filter_expression.as_deref(), names);
+        self.check_filter(&filter, &request.table_name, values)?;
         read(&self.page(checked, |limit| {
             let mut request: scan::ScanRequest = parse(body)?;
             request.limit = limit(request.limit);
             let page = run(scan::execute(&self.database.storage, request))?;
             Ok((page.scanned_count, page))
         })?)
+    }
+
+    /// Checks the filter with each large item, because a page has at least one.
+    fn check_filter(
+        &self,
+        filter: &Condition<'_>,
+        table: &str,
+        values: &Values,
+    ) -> Result<(), Refusal> {
+        if !filter.can_exceed_with(self.sizes.get(table).item_bytes_max) {
+            return Ok(());
+        }
+        let items = stored_keys::with_prefix(values, stored_keys::items(table));
+        let mut large = items.filter(|(_, item)| filter.can_exceed_with(item.len()));
+        large.try_for_each(|(_, item)| check_reads(filter.reads(item)?))
     }
 
     /// Fetches more and more rows until they fill a page. `fetch` replaces the request's limit with the given function, and
@@ -128,7 +153,9 @@ impl Tables {
     ) -> Result<T, Refusal> {
         let sizes = checked.tables.iter().map(|table| self.sizes.get(table));
         let size = sizes.max_by_key(|size| size.bytes).unwrap_or_default();
-        let operands = checked.operators + checked.operands.weight + checked.operands.bytes / 256;
+        let stored = checked.operators * (size.item_bytes_max / 16);
+        let operands =
+            checked.operators + checked.operands.weight + checked.operands.bytes / 256 + stored;
         let rows_max = (PAGE_OPERANDS_MAX / (1 + operands)).max(1);
         let mut rows = (size.items.saturating_mul(FETCH_BYTES) / size.bytes.max(1)).max(1);
         loop {

@@ -15,6 +15,8 @@ pub(crate) struct TableSize {
     /// Keys and values.
     pub bytes: usize,
     pub items: usize,
+    /// The largest item since the table was last empty or restored.
+    pub item_bytes_max: usize,
 }
 
 #[derive(Debug, Default)]
@@ -31,6 +33,12 @@ impl Sizes {
 
     pub(crate) fn get(&self, table: &str) -> TableSize {
         self.0.get(table).copied().unwrap_or_default()
+    }
+
+    /// The largest item of any table.
+    pub(crate) fn item_bytes_max(&self) -> usize {
+        let tables = self.0.iter().filter(|(table, _)| *table != PIPES);
+        tables.map(|(_, it)| it.item_bytes_max).max().unwrap_or(0)
     }
 
     /// `values` are those before the changes.
@@ -66,6 +74,7 @@ impl Sizes {
         size.bytes = (size.bytes + bytes(after)).saturating_sub(bytes(before));
         size.items =
             (size.items + usize::from(after.is_some())).saturating_sub(before.is_some().into());
+        size.item_bytes_max = size.item_bytes_max.max(bytes(after));
         if size.items == 0 {
             self.0.remove(table);
         }

@@ -103,6 +103,10 @@ impl StateMachine for Tables {
         Ok(executed)
     }
 
+    fn has_large_values(&self) -> bool {
+        self.sizes.item_bytes_max() > SHORT_BYTES_MAX
+    }
+
     fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change> {
         let mut changes = Vec::new();
         for table in self.definitions.keys() {
@@ -270,8 +274,8 @@ impl Tables {
             Op::GetItem => read(&run(get_item::execute(storage, parse(body)?))?),
             Op::BatchGetItem => self.batch_get(body, values),
             Op::TransactGetItems => self.transact_get(body, values),
-            Op::Query => self.query(body, checked),
-            Op::Scan => self.scan(body, checked),
+            Op::Query => self.query(body, checked, values),
+            Op::Scan => self.scan(body, checked, values),
             Op::ListTables => read(&run(list_tables::execute(storage, parse(body)?))?),
             Op::ListTagsOfResource => {
                 read(&run(list_tags_of_resource::execute(storage, parse(body)?))?)

@@ -296,6 +296,36 @@ fn an_update_is_measured_before_it_is_built() {
 }
 
 #[test]
+fn a_condition_is_measured_before_it_is_evaluated() {
+    let mut state = jobs(64 << 20);
+    let numbers: Value = (0..2_000).map(|it: u32| it.to_string()).collect();
+    state.ok("PutItem", &put("a", &json!({ "p": { "NS": numbers } })));
+    let often = ["p=p"; 290].join(" OR ");
+    let condition = json!({ "ConditionExpression": often });
+    let filter = json!({ "FilterExpression": often });
+    let query = json!({ "KeyConditionExpression": "id = :v" });
+    let check = json!({ "ConditionCheck": with(key("a"), &condition) });
+    for (operation, request) in [
+        ("PutItem", with(put("a", &json!({})), &condition)),
+        ("UpdateItem", with(update("a", "REMOVE q"), &condition)),
+        ("DeleteItem", with(key("a"), &condition)),
+        ("TransactWriteItems", json!({ "TransactItems": [check] })),
+        ("Scan", of_jobs(&filter)),
+        (
+            "Query",
+            using(with(of_jobs(&filter), &query), &json!({ "S": "a" })),
+        ),
+    ] {
+        state.rejects(operation, &request, "1000000 stored values");
+    }
+    let once = json!({ "ConditionExpression": "size(p) = :v" });
+    state.ok(
+        "DeleteItem",
+        &using(with(key("a"), &once), &json!({ "N": "2000" })),
+    );
+}
+
+#[test]
 fn reads_of_a_large_table_are_bounded_and_complete() {
     let mut state = jobs(64 << 20);
     let ids: Vec<_> = (0..45).map(|number: u32| number.to_string()).collect();

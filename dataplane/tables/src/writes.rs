@@ -12,6 +12,7 @@ use dynoxide::actions::{
 };
 use serde::Serialize;
 
+use crate::condition_size::{Condition, check_reads};
 use crate::database::run;
 use crate::error::{Refusal, parse, to_json};
 use crate::item::{self, Attribute, StoredItem};
@@ -42,6 +43,11 @@ impl Tables {
             TableOperation::PutItem => {
                 let request: put_item::PutItemRequest = parse(body)?;
                 let key = self.key(&request.table_name, &request.item);
+                let condition = Condition::new(
+                    request.condition_expression.as_deref(),
+                    request.expression_attribute_names.as_ref(),
+                );
+                check_reads(reads(&condition, key.as_ref(), values)?)?;
                 self.store(
                     &run(put_item::execute(storage, request))?,
                     vec![key],
@@ -51,6 +57,11 @@ impl Tables {
             TableOperation::UpdateItem => {
                 let request: update_item::UpdateItemRequest = parse(body)?;
                 let key = self.key(&request.table_name, &request.key);
+                let condition = Condition::new(
+                    request.condition_expression.as_deref(),
+                    request.expression_attribute_names.as_ref(),
+                );
+                check_reads(reads(&condition, key.as_ref(), values)?)?;
                 check_update(&request, &stored_item(key.as_ref(), values)?)?;
                 self.store(
                     &run(update_item::execute(storage, request))?,
@@ -61,6 +72,11 @@ impl Tables {
             TableOperation::DeleteItem => {
                 let request: delete_item::DeleteItemRequest = parse(body)?;
                 let key = self.key(&request.table_name, &request.key);
+                let condition = Condition::new(
+                    request.condition_expression.as_deref(),
+                    request.expression_attribute_names.as_ref(),
+                );
+                check_reads(reads(&condition, key.as_ref(), values)?)?;
                 self.store(
                     &run(delete_item::execute(storage, request))?,
                     vec![key],
@@ -135,6 +151,7 @@ impl Tables {
             );
         }
         crate::reads::check_transaction(written.iter().chain(&checked).flatten(), values)?;
+        self.check_transacted_conditions(&request, values)?;
         let updates = actions.iter().filter_map(|action| action.update.as_ref());
         self.check_transacted_updates(updates, values)?;
         let output = run(transact_write_items::execute(
@@ -146,6 +163,58 @@ impl Tables {
             changes.push(self.tokens.add(attempt, &output, values)?);
         }
         Ok((output, changes))
+    }
+
+    fn check_transacted_conditions(
+        &self,
+        request: &TransactWriteItemsRequest,
+        values: &Values,
+    ) -> Result<(), Refusal> {
+        let mut all = 0;
+        let mut add = |table: &str, key: &Item, expression: Option<&str>, names: &Option<_>| {
+            let condition = Condition::new(expression, names.as_ref());
+            all += reads(&condition, self.key(table, key).as_ref(), values)?;
+            check_reads(all)
+        };
+        for action in &request.transact_items {
+            if let Some(it) = &action.put {
+                let expression = it.condition_expression.as_deref();
+                add(
+                    &it.table_name,
+                    &it.item,
+                    expression,
+                    &it.expression_attribute_names,
+                )?;
+            }
+            if let Some(it) = &action.update {
+                let expression = it.condition_expression.as_deref();
+                add(
+                    &it.table_name,
+                    &it.key,
+                    expression,
+                    &it.expression_attribute_names,
+                )?;
+            }
+            if let Some(it) = &action.delete {
+                let expression = it.condition_expression.as_deref();
+                add(
+                    &it.table_name,
+                    &it.key,
+                    expression,
+                    &it.expression_attribute_names,
+                )?;
+            }
+            if let Some(it) = &action.condition_check {
+                let expression = Some(it.condition_expression.as_str());
+                add(
+                    &it.table_name,
+                    &it.key,
+                    expression,
+                    &it.expression_attribute_names,
+                )?;
+            }
+        }
+        Ok(())
     }
 
     fn check_transacted_updates<'a>(
@@ -231,7 +300,8 @@ impl Tables {
             ));
         }
         let item = item::decode(json.as_bytes())?;
-        if has_grown && item::size(&item, 1).weight > ITEM_WEIGHT_MAX {
+        let is_too_heavy = |item: &StoredItem| item::size(item, 1).weight > ITEM_WEIGHT_MAX;
+        if has_grown && is_too_heavy(&item) && !is_too_heavy(&stored_item(Some(key), values)?) {
             return Err(InvalidRequest::item_weight().into());
         }
         let violated = self.definitions[&key.table].violated_indexes(&item);
@@ -291,6 +361,15 @@ impl Tables {
 fn stored_item(key: Option<&ItemKey>, values: &Values) -> Result<StoredItem, Refusal> {
     let stored = key.and_then(|key| values.get(&key.stored));
     stored.map_or_else(|| Ok(StoredItem::new()), |stored| item::decode(stored))
+}
+
+fn reads(
+    condition: &Condition<'_>,
+    key: Option<&ItemKey>,
+    values: &Values,
+) -> Result<usize, Refusal> {
+    let stored = key.and_then(|key| values.get(&key.stored));
+    stored.map_or(Ok(0), |stored| condition.reads(stored))
 }
 
 fn check_update(

@@ -165,6 +165,12 @@ def test_many_large_bodies_at_once_stay_within_bounds(guarded):
     assert_well(guarded)
 
 
+def test_an_error_repeats_only_the_beginning_of_a_huge_value(guarded):
+    status, kind, message = Wire(guarded).json("DescribeStream", {"StreamName": "é" * 1_000_000}).error
+    assert (status, kind, len(message) < 200_000) == (400, "ValidationException", True)
+    assert "é...' at 'streamName'" in message
+
+
 def test_garbage_of_every_kind(guarded):
     """Random bytes as HTTP, as JSON, as CBOR, as HTTP/2 frames; and mutations of requests that are right."""
     chance = random.Random(os.environ.get("ANABRANCH_SEED", "garbage"))

@@ -1,8 +1,11 @@
 //! Displays a refused value as AWS does: Java's `toString` in quotes.
 
-use std::fmt;
+use std::fmt::{self, Write};
 
 use crate::typed_decode::WireValue;
+
+/// AWS repeats a whole value. Ten of 16 MiB would take more memory than the request.
+const SHOWN_BYTES_MAX: usize = 64 << 10;
 
 /// Displays `null`, `'value'`, or nothing if the value contains record data, which AWS omits from messages.
 pub(super) struct DisplayValue<'v>(pub(super) &'v WireValue<'v>);
@@ -13,11 +16,25 @@ impl fmt::Display for DisplayValue<'_> {
             WireValue::Absent => f.write_str("null"),
             value if holds_data(value) => Ok(()),
             value => {
-                f.write_str("'")?;
-                write_value(f, value)?;
-                f.write_str("'")
+                let mut shown = Beginning(String::new());
+                let rest = write_value(&mut shown, value).map_or("...", |()| "");
+                write!(f, "'{}{rest}'", shown.0)
             }
         }
+    }
+}
+
+/// Fails once it has [`SHOWN_BYTES_MAX`].
+struct Beginning(String);
+
+impl Write for Beginning {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        let end = text.floor_char_boundary(SHOWN_BYTES_MAX - self.0.len());
+        self.0.push_str(&text[..end]);
+        if end < text.len() {
+            return Err(fmt::Error);
+        }
+        Ok(())
     }
 }
 
@@ -32,7 +49,7 @@ fn holds_data(value: &WireValue<'_>) -> bool {
     }
 }
 
-fn write_value(f: &mut fmt::Formatter<'_>, value: &WireValue<'_>) -> fmt::Result {
+fn write_value(f: &mut Beginning, value: &WireValue<'_>) -> fmt::Result {
     match value {
         WireValue::Absent => f.write_str("null"),
         WireValue::Boolean(flag) => write!(f, "{flag}"),

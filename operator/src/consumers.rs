@@ -98,6 +98,7 @@ mod tests {
             kind: Kind::LeaseTable,
             consumer: consumer.to_owned(),
             stream: Some("orders".parse().expect("a name")),
+            possible_streams: Vec::new(),
             shards: vec![ShardLag {
                 shard: ShardId::new(0).expect("small"),
                 owner: None,

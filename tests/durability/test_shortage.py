@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness import kinesis as k
+from harness.console import Console
 from harness.load import Connection
 from harness.server import Server
 
@@ -70,6 +71,8 @@ def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
     kinesis, tables = k.client(server.restart()), k.client(server, "dynamodb")
     with k.refused("InternalFailure"):
         kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"more")
+    health = Console(server).call("DescribeStreamStatus", StreamName=stream)["Health"]
+    assert health["Text"] == "Free disk space is below the reserve, so records are rejected."
     tables.create_table(
         TableName="leases",
         KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],

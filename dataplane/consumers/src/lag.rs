@@ -14,6 +14,8 @@ use crate::lease::{Checkpoint, Lease, ListedLease};
 
 /// Shards that are asked at the same time.
 const CONCURRENCY: usize = 32;
+/// How far an arrival time may be ahead: clocks differ, and records arrive while the lags are measured.
+const SKEW_MAX: Duration = Duration::from_mins(1);
 
 /// The records that a consumer has not processed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,6 +44,8 @@ pub struct ConsumerLag {
     pub kind: Kind,
     /// `None` if several streams fit, or none.
     pub stream: Option<StreamName>,
+    /// The streams that fit, if there are several.
+    pub possible_streams: Vec<StreamName>,
     /// All shards that the consumer has not finished. Without a known stream, all that it has leases for.
     pub shards: Vec<ShardLag>,
 }
@@ -91,6 +95,10 @@ pub async fn measure(
             consumer: application.name.to_owned(),
             kind: application.kind,
             stream: stream.map(|stream| stream.name.clone()),
+            possible_streams: match stream {
+                Some(_) => Vec::new(),
+                None => (application.streams.iter().map(|it| it.name.clone())).collect(),
+            },
             shards: match stream {
                 Some(stream) => shard_lags(&application, stream, shards, now).await,
                 // Their renewals show whether a worker is running.
@@ -203,6 +211,10 @@ async fn lag(
         if ordinal > end.inspect_err(failed).ok()?.next_ordinal {
             return None;
         }
+    }
+    // A wrong clock has given the record its time, or has given `now`.
+    if (unread.oldest_arrival).is_some_and(|it| it > now.plus(SKEW_MAX)) {
+        return None;
     }
     let age = unread.oldest_arrival.map(|it| now.saturating_since(it));
     Some(Lag {

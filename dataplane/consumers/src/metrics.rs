@@ -170,6 +170,7 @@ mod tests {
             consumer: name.to_owned(),
             kind,
             stream: "s".parse().ok(),
+            possible_streams: Vec::new(),
             shards: shards.collect(),
         }
     }

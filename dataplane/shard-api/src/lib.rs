@@ -11,12 +11,12 @@
 mod addresses;
 mod appends;
 mod client;
-mod clocks;
 mod error;
 mod key_file;
 mod known_addresses;
 pub mod messages;
 mod position;
+mod problems;
 pub mod proto;
 mod read_batch;
 mod record;
@@ -36,12 +36,12 @@ mod tuning;
 
 pub use addresses::PodAddresses;
 pub use client::{AppendResult, Attempt, Freshness, Reader, ShardClient, ShardTraffic};
-pub use clocks::ClockProblem;
 pub use error::{AppendError, ReadError, Retry};
 pub use key_file::KeyFile;
 pub use known_addresses::KnownAddresses;
 pub use messages::{Malformed, refused};
 pub use position::{ReadFrom, ReadLimits, Resume};
+pub use problems::ServerProblem;
 pub use read_batch::{ReadBatch, StoredRecord};
 pub use record::Append;
 pub use remote::RemoteShards;

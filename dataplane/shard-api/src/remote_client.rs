@@ -481,8 +481,8 @@ impl ShardClient for RemoteShards {
         self.history_of(shards, resolution, since).await
     }
 
-    async fn clock_problems(&self) -> Vec<crate::ClockProblem> {
-        self.pod_clock_problems().await
+    async fn server_problems(&self) -> Vec<crate::ServerProblem> {
+        self.pod_problems().await
     }
 
     async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels {

@@ -9,9 +9,10 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{HighWatermark, LoadPeriod, Resolution, ShardUid, Timestamp};
 use anabranch_shard_api::{
-    Append, AppendResult, Attempt, ClockProblem, Freshness, ReadBatch, ReadError, ReadFrom,
-    ReadLimits, Reader, ReplicaSelector, Resume, ShardClient, ShardRef, Unread,
+    Append, AppendResult, Attempt, Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader,
+    ReplicaSelector, Resume, ServerProblem, ShardClient, ShardRef, Unread,
 };
+use anabranch_store::Reserve;
 use tokio::time::Instant;
 
 use crate::local_shards::ServedShards;
@@ -114,14 +115,14 @@ impl ShardClient for ServedShards {
             .collect()
     }
 
-    async fn clock_problems(&self) -> Vec<ClockProblem> {
+    async fn server_problems(&self) -> Vec<ServerProblem> {
         let doubts = self.registry.clock().doubt().into_iter();
-        let problems = doubts.map(|doubt| ClockProblem {
-            pod: None,
-            text: doubt.to_string(),
-            advice: doubt.advice().to_owned(),
-        });
-        problems.collect()
+        let clock =
+            doubts.map(|it| ServerProblem::of_clock(None, it.to_string(), it.advice().to_owned()));
+        let usage = self.registry.store().usage();
+        let is_low = usage.is_ok_and(|usage| usage.reserve == Reserve::Low);
+        let disk = is_low.then(|| ServerProblem::of_low_disk(None));
+        clock.chain(disk).collect()
     }
 
     async fn feature_levels(&self, _: &Snapshot) -> PodLevels {

@@ -25,9 +25,9 @@ pub async fn describe_stream(
     let lags: Vec<_> = readers.lags.iter().collect();
     let consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
-    let clocks = sources.shards.clock_problems().await;
+    let servers = sources.shards.server_problems().await;
     let (status, problems) = status(
-        sources, stream, &histories, &shards, &consumers, &pipes, &clocks,
+        sources, stream, &histories, &shards, &consumers, &pipes, &servers,
     )
     .await;
     let scaling = sources.catalog.scaling(stream);

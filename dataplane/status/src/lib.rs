@@ -7,7 +7,6 @@
 //! **Invariant:** this crate only reads. The console and `anabranch status` show the same sentences, because both come from
 //! here.
 
-mod clocks;
 mod details;
 mod health;
 mod history;
@@ -15,6 +14,7 @@ mod hot_keys;
 mod overview;
 mod pipes;
 mod search;
+mod servers;
 pub mod shapes;
 mod shard;
 mod traffic;
@@ -29,7 +29,7 @@ use anabranch_domain::quota::ShardLimits;
 use anabranch_shard_api::ShardClient;
 pub use details::describe_stream;
 pub use history::{HistoryRange, describe_history};
-pub use overview::{consumers, list_streams};
+pub use overview::{consider_possible_consumers, consumers, list_streams};
 pub use pipes::pipes;
 pub use search::{SearchError, SearchInput, search};
 pub use shard::describe_shard;

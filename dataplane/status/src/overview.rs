@@ -7,13 +7,13 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind, ShardLag};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{LoadPeriod, Resolution, ShardUid};
-use anabranch_shard_api::ClockProblem;
+use anabranch_shard_api::ServerProblem;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
 use crate::hot_keys::heaviest_share;
 use crate::shapes::{
-    Consumer, ConsumerKind, ConsumerShard, Lag, Pipe, Problem, ShardStatus, StreamStatus,
+    Consumer, ConsumerKind, ConsumerShard, Lag, Level, Pipe, Problem, ShardStatus, StreamStatus,
     WorstConsumer,
 };
 use crate::{Readers, Sources, open_shards, traffic};
@@ -36,7 +36,7 @@ pub async fn list_streams(
     let histories = recent_histories(sources, streams).await;
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
-    let clocks = &sources.shards.clock_problems().await;
+    let servers = &sources.shards.server_problems().await;
     let (histories, lags, pipes) = (&histories, &lags, &pipes);
     let statuses = streams.iter().map(|stream| {
         let status = async move {
@@ -45,7 +45,7 @@ pub async fn list_streams(
             let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice));
             let shards = shards(sources, stream, histories);
             status(
-                sources, stream, histories, &shards, &consumers, &pipes, clocks,
+                sources, stream, histories, &shards, &consumers, &pipes, servers,
             )
             .await
             .0
@@ -117,7 +117,7 @@ pub(crate) async fn status(
     shards: &[ShardStatus],
     consumers: &[Consumer],
     pipes: &[Pipe],
-    clocks: &[ClockProblem],
+    servers: &[ServerProblem],
 ) -> (StreamStatus, Vec<Problem>) {
     let periods = stream.shards.values();
     let periods = periods.filter_map(|shard| histories.get(&shard.uid));
@@ -139,9 +139,7 @@ pub(crate) async fn status(
         consumers,
         pipes,
     };
-    let mut problems = problems(&facts);
-    problems.extend(crate::clocks::problems(stream, clocks));
-    problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
+    let problems = crate::servers::with_problems(stream, servers, problems(&facts));
     let worst = consumers.iter().filter_map(|it| Some((it, it.lag?)));
     let worst = worst.max_by_key(|(_, lag)| (lag.seconds, lag.records));
     let has_unknown_lag = unknown_lag(&facts).is_some();
@@ -163,6 +161,21 @@ pub(crate) async fn status(
         health: health(&facts, &problems),
     };
     (status, problems)
+}
+
+/// Withdraws the claim that no consumer is behind if one of `lags` has no known stream, and may read this one.
+pub fn consider_possible_consumers(status: &mut StreamStatus, lags: &[ConsumerLag]) {
+    let mut possible = lags.iter().flat_map(|it| &it.possible_streams);
+    let claims_no_lag = (status.worst_consumer.as_ref()).is_some_and(|it| it.lag.records == 0);
+    if !claims_no_lag || !possible.any(|it| it.as_str() == status.stream_name) {
+        return;
+    }
+    status.worst_consumer = None;
+    status.has_unknown_lag = true;
+    if status.health.level == Level::Ok {
+        "An application with an unknown lag may read this stream."
+            .clone_into(&mut status.health.text);
+    }
 }
 
 /// The consumers with these lags, the slowest first.

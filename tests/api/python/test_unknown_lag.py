@@ -8,7 +8,7 @@ import pytest
 
 from harness import kinesis as k
 from harness.console import Console
-from harness.server import ACCOUNT_ID
+from harness.server import ACCOUNT_ID, Server
 
 SHARDS = ("shardId-000000000000", "shardId-000000000001")
 
@@ -76,6 +76,24 @@ def test_the_status_claims_nothing_about_an_unknown_lag(console, kinesis, stream
     k.eventually(lambda: console.call("DescribeStreamStatus", StreamName=stream)["HasUnknownLag"], what="the consumer")
     status = console.call("DescribeStreamStatus", StreamName=stream)
     assert (status["Health"]["Text"], status["WorstConsumer"]) == (f"The lag of {stream} is unknown.", None)
+
+
+def test_an_application_that_fits_two_streams_leaves_the_lag_of_both_unknown():
+    with Server() as server:
+        console, kinesis = Console(server), k.client(server)
+        for name in ("orders", "clicks"):
+            kinesis.create_stream(StreamName=name, ShardCount=1)
+            k.wait_active(kinesis, name)
+        store_leases(console, "orders", {SHARDS[0]: put(kinesis, "orders", 0, 500)[-1]})
+
+        def health() -> str:
+            return console.call("DescribeStreamStatus", StreamName="orders")["Health"]["Text"]
+
+        k.eventually(lambda: health() == "Healthy. No consumer is behind.", what="the consumer")
+        store_leases(console, "billing", {})
+        lease = {"leaseKey": {"S": SHARDS[0]}, "checkpoint": {"S": "TRIM_HORIZON"}}
+        k.client(server, "dynamodb").put_item(TableName="billing", Item=lease)
+        k.eventually(lambda: health() == "An application with an unknown lag may read this stream.", what="the doubt")
 
 
 def test_a_pipe_without_a_checkpoint_is_behind_from_its_start(console, kinesis, stream):

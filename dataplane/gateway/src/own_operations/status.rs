@@ -12,7 +12,8 @@ use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::{ShardId, StreamName, Timestamp};
 use anabranch_status::shapes::{Pipe, ShardDetails, StreamDetails, StreamHistory, StreamList};
 use anabranch_status::{
-    HistoryRange, Readers, Sources, describe_history, describe_shard, describe_stream, list_streams,
+    HistoryRange, Readers, Sources, consider_possible_consumers, describe_history, describe_shard,
+    describe_stream, list_streams,
 };
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
@@ -75,13 +76,13 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
         .values()
         .filter(|stream| !stream.name.is_internal() && may(Action::DescribeStreamSummary, stream));
     let visible: Vec<Arc<Stream>> = visible.cloned().collect();
-    let lags = services.lags().await?;
-    let pipes = pipes::all(services, caller, &lags).await?;
+    let all = services.lags().await?;
+    let pipes = pipes::all(services, caller, &all).await?;
     let may_see_readers = |name: Option<&str>| {
         let stream = name.and_then(|name| snapshot.streams.get(name));
         stream.is_some_and(|stream| may(Action::ListStreamConsumers, stream))
     };
-    let lags: Vec<ConsumerLag> = (lags.iter())
+    let lags: Vec<ConsumerLag> = (all.iter())
         .filter(|lag| may_see_readers(lag.stream.as_ref().map(StreamName::as_str)))
         .cloned()
         .collect();
@@ -93,9 +94,13 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
         pipes: &pipes,
     };
     let sources = sources(services, &snapshot, now);
+    let mut streams = list_streams(sources, readers, &visible).await;
+    for status in &mut streams {
+        consider_possible_consumers(status, &all);
+    }
     Ok(StreamList {
         now: now.as_millis(),
-        streams: list_streams(sources, readers, &visible).await,
+        streams,
     })
 }
 
@@ -112,8 +117,9 @@ pub(super) async fn describe(
         .iter()
         .any(|it| it == Action::ListStreamConsumers.name());
     let (mut lags, mut pipes) = (Vec::new(), Vec::new());
+    let mut all = Arc::default();
     if may_see_readers {
-        let all = services.lags().await?;
+        all = services.lags().await?;
         pipes = pipes::all(services, caller, &all).await?;
         pipes.retain(|pipe| pipe.stream_name == stream.name.as_str());
         let of_stream = all.iter();
@@ -125,7 +131,9 @@ pub(super) async fn describe(
         pipes: &pipes,
     };
     let sources = sources(services, &snapshot, now);
-    Ok(describe_stream(sources, readers, stream, allowed).await)
+    let mut details = describe_stream(sources, readers, stream, allowed).await;
+    consider_possible_consumers(&mut details.stream, &all);
+    Ok(details)
 }
 
 pub(super) async fn history(

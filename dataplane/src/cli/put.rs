@@ -211,13 +211,18 @@ async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure
         progress: &progress,
         next_line: Some(1),
     };
-    // The first ^C ends the reading, and the batch is still written. The second one ends that too.
+    // The first ^C or SIGTERM ends the reading, and the batch is still written. The second one ends that too.
     let stop_reading = CancellationToken::new();
     let mut interrupts = signal(SignalKind::interrupt())?;
+    let mut terminations = signal(SignalKind::terminate())?;
     let interrupted_twice = async {
-        interrupts.recv().await;
-        stop_reading.cancel();
-        interrupts.recv().await;
+        for _ in 0..2 {
+            tokio::select! {
+                _ = interrupts.recv() => {}
+                _ = terminations.recv() => {}
+            }
+            stop_reading.cancel();
+        }
     };
     let result = tokio::select! {
         biased;

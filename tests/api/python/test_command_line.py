@@ -165,12 +165,13 @@ def test_a_closed_output_does_not_hide_lost_records():
         assert process.wait(60) == 3
 
 
-def test_put_says_where_it_was_interrupted(server, kinesis, stream):
+@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
+def test_put_says_where_it_was_interrupted(server, kinesis, stream, how):
     process = start(server.endpoint, "put", stream)
     process.stdin.write(b"whole\nhal")
     process.stdin.flush()
     k.read_all(kinesis, stream, SHARD, at_least=1)
-    process.send_signal(signal.SIGINT)
+    process.send_signal(how)
     assert (process.wait(60), stored(kinesis, stream)) == (130, [b"whole"])
     assert b"lines not written: 2-end" in process.communicate()[1]
 

@@ -24,7 +24,9 @@ def read(kinesis, stream, kind, number):
 def test_a_continuation_number_repeats_no_record(kinesis, stream, make_consumer):
     put(kinesis, stream, b"old")
     position = {"Type": "TRIM_HORIZON"}
-    events = kinesis.subscribe_to_shard(ConsumerARN=make_consumer(stream), ShardId=SHARD, StartingPosition=position)["EventStream"]
+    events = kinesis.subscribe_to_shard(ConsumerARN=make_consumer(stream), ShardId=SHARD, StartingPosition=position)[
+        "EventStream"
+    ]
     event = next(it["SubscribeToShardEvent"] for it in events if it["SubscribeToShardEvent"]["Records"])
     events.close()
     put(kinesis, stream, b"new")

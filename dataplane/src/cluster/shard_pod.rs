@@ -71,7 +71,6 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         }
         store = Box::pin(open_store(&options, &store_metrics)) => store?,
     };
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let limits = limits(&options.limits);
     let manifest = open_shard_manifest(Arc::clone(&store)).await?;
     let own = ReplicaId {
@@ -82,24 +81,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let known = Arc::new(KnownAddresses::new(namespace, options.cluster.shard_port));
     let peers = peers(connector_for(tls.as_ref()), Arc::clone(&known), &own);
     let keeper = clock_keeper(&options, &peers, &registry)?;
-    let shards = ShardRegistry::replicated(
-        Arc::clone(&store),
-        ShardLimits {
-            catch_up_bytes_per_sec: options.catch_up_rate,
-            ..shard_limits(&options.storage, INFLIGHT_BYTES_MAX)
-        },
-        keys.ring(),
-        Arc::clone(&keeper.clock) as _,
-        Arc::clone(&peers),
-    );
-    let served = Arc::new(ServedShards {
-        registry: Arc::new(shards),
-        sketches: ShardSketches::new(&limits.shard),
-        histories: anabranch_shard::LoadHistories::default(),
-        throttles: Throttles::unlimited_until_configured(limits.shard),
-        metrics: ShardMetrics::register(&registry)?,
-        clock: Arc::clone(&clock),
-    });
+    let served = served_shards(&options, &store, &keys, &keeper, &peers, &registry)?;
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
@@ -166,6 +148,35 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     served.registry.stop().await;
     info!("stopped");
     Ok(())
+}
+
+fn served_shards(
+    options: &ShardOptions,
+    store: &Arc<dyn Store>,
+    keys: &KeyFile,
+    keeper: &ClockKeeper,
+    peers: &Arc<Peers>,
+    metrics: &Registry,
+) -> anyhow::Result<Arc<ServedShards>> {
+    let shards = ShardRegistry::replicated(
+        Arc::clone(store),
+        ShardLimits {
+            catch_up_bytes_per_sec: options.catch_up_rate,
+            ..shard_limits(&options.storage, INFLIGHT_BYTES_MAX)
+        },
+        keys.ring(),
+        Arc::clone(&keeper.clock) as _,
+        Arc::clone(peers),
+    );
+    let limits = limits(&options.limits);
+    Ok(Arc::new(ServedShards {
+        registry: Arc::new(shards),
+        sketches: ShardSketches::new(&limits.shard),
+        histories: anabranch_shard::LoadHistories::default(),
+        throttles: Throttles::unlimited_until_configured(limits.shard),
+        metrics: ShardMetrics::register(metrics)?,
+        clock: Arc::new(SystemClock),
+    }))
 }
 
 /// Fails `/readyz` until the returned flag is set. A rollout stops the next pod as soon as this one is ready.

@@ -113,6 +113,15 @@ impl Guard {
         self.history.accept_stops(downtime_max, wait);
     }
 
+    /// The history for the next start. It includes a jump ahead that is not followed yet, which would look like a stop.
+    pub(super) fn saved(&self) -> ClockHistory {
+        let mut history = self.history.clone();
+        if self.differs_since.is_some() && self.wall > history.expected() {
+            history.jump(self.wall, false);
+        }
+        history
+    }
+
     pub(super) fn now(&self) -> Timestamp {
         match self.differs_since {
             None => self.wall,

@@ -40,7 +40,7 @@ impl Machine {
     }
 
     fn restart_at(&mut self, wall: Timestamp) {
-        let saved = serde_json::to_string(&self.guard.history).expect("JSON");
+        let saved = serde_json::to_string(&self.guard.saved()).expect("JSON");
         self.guard = Guard::new(wall, RULES);
         self.guard
             .resume(serde_json::from_str(&saved).expect("a history"));
@@ -130,6 +130,16 @@ fn a_stop_that_must_not_count_is_reported_only_during_the_wait() {
 }
 
 #[test]
+fn a_jump_just_before_a_stop_is_not_taken_for_the_stop() {
+    let mut machine = Machine::new();
+    machine.set(START.plus(2 * DAY));
+    machine.restart_at(machine.wall);
+    machine.run(HOUR);
+    assert!(!machine.has_expired());
+    assert_eq!(machine.guard.doubt(), Some(ClockDoubt::Ahead(2 * DAY)));
+}
+
+#[test]
 fn a_longer_stop_frees_the_disk_after_one_retention_period() {
     let mut machine = Machine::new();
     machine.restart_at(START.plus(YEAR));
@@ -196,7 +206,7 @@ fn without_a_history_the_stored_times_show_the_stop() {
 fn no_sequence_of_jumps_expires_a_time_early() {
     let mut random = 1_u64;
     let mut below = |limit: u64| {
-        random = random.wrapping_mul(6_364_136_223_846_793_005) ^ 1_442_695;
+        random = random.wrapping_mul(6_364_136_223_846_793_005) ^ 0x0016_0387;
         (random >> 33) % limit
     };
     let mut machine = Machine::new();

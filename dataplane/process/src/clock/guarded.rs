@@ -80,7 +80,7 @@ impl GuardedClock {
 
     /// What to save for [`Self::resume`].
     pub fn history(&self) -> ClockHistory {
-        self.read().guard.history.clone()
+        self.read().guard.saved()
     }
 
     /// Ends the doubt about jumps that are older than `age`, the longest retention period: what they held back has expired.

@@ -265,6 +265,13 @@ impl Survey {
             }
             (Some(_), Some(_)) => {
                 let contents = self.replay.final_contents();
+                // Of one segment at a time. After a truncation it has an entry twice, and the later one counts.
+                let mut entries = BTreeMap::<Vec<u8>, ValuePointer>::new();
+                let mut take_all = |entries: BTreeMap<Vec<u8>, ValuePointer>| {
+                    entries.iter().try_for_each(|(key, value)| {
+                        take(key, &|| read_value(&segments, Family::Log, key, *value))
+                    })
+                };
                 visit_frames(
                     &segments,
                     self.directory,
@@ -279,12 +286,19 @@ impl Survey {
                                 && contents.segment_of(key) == Some(value.position.segment)
                                 && !changes.entries.contains_key(key)
                             {
-                                take(key, &|| read_value(&segments, Family::Log, key, value))?;
+                                let any = entries.values().next();
+                                if any
+                                    .is_some_and(|it| it.position.segment != value.position.segment)
+                                {
+                                    take_all(std::mem::take(&mut entries))?;
+                                }
+                                entries.insert(key.to_vec(), value);
                             }
                         }
                         Ok(())
                     },
                 )?;
+                take_all(entries)?;
             }
         }
         for (&key, &value) in &changes.entries {

@@ -176,6 +176,16 @@ def test_put_says_where_it_was_interrupted(server, kinesis, stream, how):
     assert b"lines not written: 2-end" in process.communicate()[1]
 
 
+def test_a_start_at_a_number_just_after_a_reshard_skips_nothing_in_the_other_shards(server, kinesis, stream):
+    for count in (2, 1, 2, 1, 2):
+        kinesis.update_shard_count(StreamName=stream, TargetShardCount=count, ScalingType="UNIFORM_SCALING")
+        k.wait_active(kinesis, stream)
+    first = kinesis.put_record(StreamName=stream, PartitionKey="a", ExplicitHashKey="0", Data=b"first")["SequenceNumber"]
+    kinesis.put_record(StreamName=stream, PartitionKey="b", ExplicitHashKey=str(k.MAX_HASH_KEY), Data=b"second")
+    output, messages = start(server.endpoint, "tail", stream, "--no-follow", "--from", first).communicate(timeout=60)
+    assert sorted(output.split()) == [b"first", b"second"], messages
+
+
 def on_terminal(endpoint: str, *arguments: str) -> bytes:
     screen, terminal = pty.openpty()
     process = start(endpoint, *arguments, stdout=terminal, stderr=terminal)

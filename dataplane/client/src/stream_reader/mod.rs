@@ -14,9 +14,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use anabranch_wire::Timestamp;
 use anabranch_wire::shapes::{ChildShard, Record, Shard};
 pub use shard::{ShardEvent, ShardReader};
-use tokio::sync::mpsc;
+use tokio::sync::{OnceCell, mpsc};
 use tokio::task::JoinSet;
 
 use crate::lineage::ReadOrder;
@@ -82,6 +83,7 @@ struct ReaderContext {
     kinesis: Arc<Kinesis>,
     options: ReadOptions,
     events: mpsc::Sender<Event>,
+    first_arrival: OnceCell<Option<Timestamp>>,
 }
 
 impl StreamReader {
@@ -96,6 +98,7 @@ impl StreamReader {
                 kinesis,
                 options,
                 events: sender,
+                first_arrival: OnceCell::new(),
             }),
             order: ReadOrder::default(),
             events,
@@ -157,13 +160,26 @@ impl StreamReader {
 impl ReaderContext {
     /// Reads a shard until its end, or until the reader is dropped.
     async fn read(&self, shard: &str, position: Position) {
-        let result = match &self.options.consumer_arn {
-            Some(consumer) => fan_out::read(self, consumer, shard, position).await,
-            None => polling::read(self, shard, position).await,
+        let read = async {
+            let position = self.corrected(position).await?;
+            match &self.options.consumer_arn {
+                Some(consumer) => fan_out::read(self, consumer, shard, position).await,
+                None => polling::read(self, shard, position).await,
+            }
         };
-        if let Err(error) = result {
+        if let Err(error) = read.await {
             self.send(Event::Failed(error)).await;
         }
+    }
+
+    /// Corrects a time that was taken from a sequence number. Just after a reshard, that is later than its record's arrival.
+    async fn corrected(&self, position: Position) -> Result<Position, CallError> {
+        let Position::Time(time) = position else {
+            return Ok(position);
+        };
+        let find = || polling::first_arrival(self);
+        let arrival = *self.first_arrival.get_or_try_init(find).await?;
+        Ok(Position::Time(arrival.map_or(time, |it| it.min(time))))
     }
 
     /// Returns false if the reader was dropped.

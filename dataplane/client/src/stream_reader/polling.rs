@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use anabranch_wire::Action;
 use anabranch_wire::shapes::{
     ChildShard, GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput,
 };
+use anabranch_wire::{Action, Timestamp};
 
 use super::{Event, ReaderContext};
 use crate::{CallError, Position, list_shards};
@@ -77,6 +77,25 @@ pub(super) async fn read(
         }
         iterator = next;
     }
+}
+
+/// The arrival time of the first record at the reader's start, if that is a sequence number.
+pub(super) async fn first_arrival(context: &ReaderContext) -> Result<Option<Timestamp>, CallError> {
+    let from = &context.options.from;
+    let Some(shard) = from.shard() else {
+        return Ok(None);
+    };
+    let from = match from {
+        Position::After(number) => Position::At(number.clone()),
+        other => other.clone(),
+    };
+    let input = GetRecordsInput {
+        shard_iterator: iterator_at(context, &shard, &from).await?,
+        limit: Some(1),
+        ..GetRecordsInput::default()
+    };
+    let output: GetRecordsOutput = context.kinesis.call(Action::GetRecords, &input).await?;
+    Ok((output.records.first()).and_then(|it| it.approximate_arrival_timestamp))
 }
 
 async fn iterator_at(

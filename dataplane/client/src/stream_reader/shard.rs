@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anabranch_wire::shapes::{ChildShard, Record};
-use tokio::sync::mpsc;
+use tokio::sync::{OnceCell, mpsc};
 use tokio::task::JoinSet;
 
 use super::{Event, ReadOptions, ReaderContext};
@@ -37,6 +37,7 @@ impl ShardReader {
         let (sender, events) = mpsc::channel(READ_AHEAD);
         let position = options.from.clone();
         let context = ReaderContext {
+            first_arrival: OnceCell::new(),
             kinesis,
             options,
             events: sender,

@@ -2,8 +2,8 @@
 
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{ChangeError, ScaleStream, Stream, UpdateStreamWarmThroughput};
-use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{UpdateStreamWarmThroughputInput, UpdateStreamWarmThroughputOutput};
+use anabranch_wire::{ApiError, ErrorKind};
 
 use crate::request::addressing::StreamAddress;
 use crate::request::errors::ErrorContext;
@@ -19,8 +19,12 @@ pub(crate) async fn execute(
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
     let snapshot = services.snapshot();
     let account = &snapshot.account;
+    let stream = addressing::stream(&snapshot, address);
+    let is_missing = |error: &ApiError| error.kind == ErrorKind::ResourceNotFoundException;
     // AWS checks the account before it looks for the stream.
-    if !account.billing_commitment.is_enabled_at(services.now()) {
+    if stream.as_ref().is_err_and(is_missing)
+        && !account.billing_commitment.is_enabled_at(services.now())
+    {
         let resource = address.name();
         let refusal = ChangeError::WarmThroughputNeedsCommitment;
         return Err(errors::from_change_error(
@@ -28,7 +32,7 @@ pub(crate) async fn execute(
             ErrorContext { account, resource },
         ));
     }
-    let stream = addressing::stream(&snapshot, address)?;
+    let stream = stream?;
     let change = UpdateStreamWarmThroughput {
         stream: stream.name.clone(),
         mibps,

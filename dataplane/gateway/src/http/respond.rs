@@ -85,7 +85,7 @@ pub(crate) fn with_common_headers(
         }
     };
     insert(REQUEST_ID, id.as_str());
-    // SDKs correct their signing time by the date. hyper's own stands still after the clock has stepped back.
+    // SDKs correct their signing time by the date. hyper's cached date freezes after the clock has stepped back.
     if let Some(date) = http_date(now) {
         insert(DATE, &date);
     }

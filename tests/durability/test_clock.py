@@ -180,12 +180,30 @@ def test_a_start_a_year_ahead_deletes_nothing_and_its_damage_ends(server, clock,
 
 
 @needs_faketime
+def test_a_start_two_days_ahead_that_stays_wrong_deletes_nothing(server, clock, new_stream):
+    kinesis = k.client(server)
+    stream = new_stream(server, 1)
+    put(kinesis, stream, "a")
+    # The shortest wait that the default rule allows: 11 s.
+    server.extra_args = ["--retention-interval", "1100ms"]
+    restart_at(server, clock, "+2d")
+    wait_for_doubt(server, "stopped")
+    assert stored(kinesis, stream) == ["a"]
+    k.eventually(lambda: "retention follows the system clock again" in server.log(), seconds=60, what="the end of the wait")
+    # A change of the retention period starts a round.
+    kinesis.increase_stream_retention_period(StreamName=stream, RetentionPeriodHours=25)
+    put(kinesis, stream, "b")
+    restart_at(server, clock, "+0")
+    assert stored(kinesis, stream) == ["a", "b"]
+
+
+@needs_faketime
 def test_a_start_two_days_ahead_that_is_corrected_within_the_wait_skips_nothing(server, clock, new_stream):
     kinesis = k.client(server)
     stream = new_stream(server, 1)
     put(kinesis, stream, "a")
     server.extra_args = []
-    restart_at(server, clock, "+2d")
+    restart_at(server, clock, "+2d", "--downtime-max=4d")
     wait_for_doubt(server, "stopped")
     k.eventually(lambda: stored(kinesis, stream) == [], what="the record is withheld")
     page = kinesis.get_records(ShardIterator=k.iterator(kinesis, stream))

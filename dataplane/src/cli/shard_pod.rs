@@ -83,7 +83,7 @@ pub(super) fn run(args: ShardArgs) -> Result<Outcome, Failure> {
         encryption_keys: args.encryption_keys,
         data_dir: args.storage.data_dir.clone(),
         limits: args.limits.into_options(),
-        storage: args.storage.for_shard_pod().into_options()?,
+        storage: args.storage.into_options()?,
         table_bytes_max: args.table_size.table_size_max,
         catch_up_rate: match args.catch_up_rate {
             LimitSetting::At(bytes) => Some(bytes),

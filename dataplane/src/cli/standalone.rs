@@ -160,9 +160,9 @@ pub(super) struct StorageArgs {
     #[arg(long, value_name = "TIME", env = "ANABRANCH_RETENTION_INTERVAL", default_value = "60s", value_parser = parse_duration)]
     retention_interval: Duration,
 
-    /// Longest stop that counts towards the age of records, ten retention intervals after the start. After a longer one, the
-    /// clock may be wrong, and records age only while the server runs. With 0s, no stop counts
-    /// [default: 4d for a single server, 0s for a shard pod]
+    /// Longest stop that counts towards the age of records, ten retention intervals after the start. A clock that is ahead
+    /// at the start then deletes records early by up to this much [default: 0s; 4d for a single server with a
+    /// --retention-interval of 1s or less]
     #[arg(long, value_name = "TIME", env = "ANABRANCH_DOWNTIME_MAX", value_parser = parse_duration)]
     downtime_max: Option<Duration>,
 
@@ -404,7 +404,7 @@ impl StandaloneArgs {
             encryption_keys: self.access.encryption_keys,
             limits: self.limits.into_options(),
             bounds: self.bounds.into_options(),
-            storage: self.storage.into_options()?,
+            storage: self.storage.for_single_server().into_options()?,
             log: self.process.log(),
             shutdown_grace: self.process.shutdown_grace,
             worker_threads: self.process.worker_threads,
@@ -482,9 +482,12 @@ impl BoundArgs {
 }
 
 impl StorageArgs {
-    /// Pods run nearly all the time, so a stop that counts would free little space, and could delete records early.
-    pub(super) fn for_shard_pod(mut self) -> Self {
-        self.downtime_max.get_or_insert(Duration::ZERO);
+    /// Tests of applications expire records by a short retention interval and a restart with a later clock.
+    fn for_single_server(mut self) -> Self {
+        if self.retention_interval <= Duration::from_secs(1) {
+            self.downtime_max
+                .get_or_insert(anabranch_process::ClockRules::PLAUSIBLE_STOP);
+        }
         self
     }
 
@@ -502,9 +505,7 @@ impl StorageArgs {
             reserve_bytes: self.reserve_bytes,
             direct_io: !self.no_direct_io,
             retention_interval: self.retention_interval,
-            downtime_max: self
-                .downtime_max
-                .unwrap_or(anabranch_process::ClockRules::PLAUSIBLE_STOP),
+            downtime_max: self.downtime_max.unwrap_or_default(),
             trusts_clock: self.trust_clock,
             scrub: ScrubOptions {
                 bytes_per_second: self.scrub_rate,

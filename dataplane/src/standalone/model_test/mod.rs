@@ -128,6 +128,7 @@ fn run_seed(seed: u64, machine: &mut Machine) {
     } else {
         Mishap::WrongClock
     };
+    machine.counts_stops = mishap != Mishap::WrongClock;
     let mut model = Model::default();
     let mut backup: Option<(Disk, Streams)> = None;
     let mut was_long_stopped = false;
@@ -160,6 +161,11 @@ fn run_seed(seed: u64, machine: &mut Machine) {
             }
             (1 | 2, Mishap::WrongClock) => machine.set_clock_error(YEAR_MILLIS),
             (3, Mishap::WrongClock) => machine.set_clock_error(0),
+            (4, Mishap::WrongClock) => {
+                // To the server, this is a stop of two days.
+                machine.set_clock_error(YEAR_MILLIS / 180);
+                was_long_stopped = true;
+            }
             (1..5, Mishap::Restore) if backup.is_some() => {
                 let (disk, streams) = backup.take().expect("it exists");
                 machine.restore(disk);

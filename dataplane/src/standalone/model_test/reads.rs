@@ -363,7 +363,7 @@ impl Run<'_> {
         }
     }
 
-    /// Checks that old records are gone. After a wrong clock, they may be kept for longer.
+    /// Checks that old records are gone. After a stop that does not count, they may be kept for longer.
     pub(super) async fn check_expiry(&mut self) {
         self.read_everything().await;
         let now: Timestamp = self.machine.true_time();
@@ -373,7 +373,7 @@ impl Run<'_> {
                 let oldest = shard.records.get(shard.expired);
                 let is_kept = oldest.is_some_and(|record| record.put_at < horizon);
                 assert!(
-                    !is_kept || self.machine.had_wrong_clock,
+                    !is_kept || !self.machine.counts_stops,
                     "{id} has an expired record"
                 );
             }

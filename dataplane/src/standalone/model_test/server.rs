@@ -77,6 +77,8 @@ pub(super) struct Machine {
     calls: Arc<Mutex<VecDeque<String>>>,
     pub is_stopped_cleanly: bool,
     pub had_wrong_clock: bool,
+    /// Whether the server runs with `--downtime-max`.
+    pub counts_stops: bool,
 }
 
 impl Machine {
@@ -93,6 +95,7 @@ impl Machine {
             calls: Arc::default(),
             is_stopped_cleanly: false,
             had_wrong_clock: false,
+            counts_stops: false,
         }
     }
 
@@ -185,12 +188,14 @@ impl Server {
         drop(machine.store.take_blocked());
         machine.store.set(DiskMode::Blocks);
         tokio::spawn(commit_slowly(Arc::clone(&machine.store), random));
+        let downtime_max = if machine.counts_stops { "4d" } else { "0s" };
         let options = crate::cli::standalone_options(&[
             "--allow-anonymous",
             "--listen=127.0.0.1:0",
             "--admin-listen=off",
             &format!("--data-dir={}", machine.directory.path().display()),
             &format!("--retention-interval={}s", RETENTION_INTERVAL.as_secs()),
+            &format!("--downtime-max={downtime_max}"),
             &format!("--shard-write-bytes-per-second={BYTES_PER_SECOND}"),
             "--shard-read-calls-per-second=off",
             "--shard-iterator-calls-per-second=off",

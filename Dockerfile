@@ -11,7 +11,7 @@ RUN npm ci --no-audit --no-fund && npm run build
 FROM rust:1.95-bookworm AS build
 # clang reads RocksDB's headers.
 RUN apt-get update \
- && apt-get install --yes --no-install-recommends clang libclang-dev pkg-config ca-certificates tzdata \
+ && apt-get install --yes --no-install-recommends clang libclang-dev pkg-config ca-certificates python3 tzdata \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -22,6 +22,12 @@ RUN ANABRANCH_CONSOLE_PAGES="$PWD/pages" \
  && for binary in anabranch anabranch-operator anabranch-bench; do \
       strip --strip-debug -o image/usr/local/bin/$binary target/release/$binary || exit 1; \
     done
+
+COPY --from=console /ui/node_modules node_modules
+RUN install -D --mode=644 LICENSE image/usr/share/doc/anabranch/LICENSE \
+ && ANABRANCH_CONSOLE_MODULES="$PWD/node_modules" PYTHONPATH=tools \
+      python3 -c 'from dist.dependencies import licences; print(licences(), end="")' \
+      >image/usr/share/doc/anabranch/THIRD-PARTY-LICENSES
 
 # A base as distroless ones are: the loader and the libraries that the binaries ask for, certificates, time zones, one user.
 RUN set -eux; cd image; \

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import json
+import os
 import platform
 import subprocess
 import time
@@ -55,7 +56,9 @@ def libraries() -> dict[str, Library]:
 def _npm_packages() -> dict[str, Library]:
     """The npm packages in the pages of the console, by their path in its lock file."""
     script = ROOT / "tools/setup/console.sh"
-    modules = Path(subprocess.run([script], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
+    # The Dockerfile installs them in another stage.
+    given = os.environ.get("ANABRANCH_CONSOLE_MODULES")
+    modules = Path(given or subprocess.run([script], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
     locked = json.loads((CONSOLE_SOURCES / "package-lock.json").read_text())["packages"]
 
     def installed(name: str, user: str) -> str:

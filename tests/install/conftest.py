@@ -30,6 +30,22 @@ def plain_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not ours.match(name)}
 
 
+def warm_start(profile: str, target: Path) -> dict[str, str]:
+    """Copies what the tests have compiled to `target`, and returns the variables with which plain Cargo reuses it.
+
+    A build from nothing takes an hour, half of it for RocksDB. Only the test of `cargo install` pays for that.
+    """
+    cached, folder = Path(os.environ["CARGO_TARGET_DIR"]), "debug" if profile == "dev" else "release"
+    (target / folder).mkdir(parents=True)
+    names = [cached / folder / name for name in (".fingerprint", "build", "deps")]
+    # Cargo's lock keeps a build of another part out.
+    output("flock", cached / folder / ".cargo-lock", "cp", "--archive", *names, target / folder, seconds=BUILD_SECONDS)
+    output("cp", cached / "sources.json", target)
+    listed = output("bash", "-c", f'. "$0" {profile} && env --null', SETUP / "cargo-env.sh", seconds=BUILD_SECONDS)
+    variables = dict(entry.split("=", 1) for entry in listed.split("\0") if entry)
+    return {name: value for name, value in variables.items() if re.match("ROCKSDB_|CARGO_ENCODED_RUSTFLAGS", name)}
+
+
 def path_without(folder: Path, *patterns: str) -> str:
     """A PATH with Debian's commands, except those that match a pattern."""
     folder.mkdir()

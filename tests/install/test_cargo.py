@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness.server import Server
-from install.conftest import BUILD_SECONDS, ROOT, check_server, output, path_without, plain_environment
+from install.conftest import BUILD_SECONDS, ROOT, SETUP, check_server, output, path_without, plain_environment, warm_start
 
 CONSOLE = ROOT / "dataplane/console"
 
@@ -84,7 +84,8 @@ def scratch(tmp_path):
 @pytest.mark.timeout(BUILD_SECONDS)
 def test_cargo_build_and_test_in_a_clone(scratch, monkeypatch):
     output("git", "clone", "--quiet", ROOT, scratch)
-    options = {"cwd": scratch, "env": plain_environment(), "seconds": BUILD_SECONDS}
+    options = {"cwd": scratch, "env": plain_environment() | warm_start("dev", scratch / "target"), "seconds": BUILD_SECONDS}
+    output(SETUP / "mtimes.py", scratch / "target", cwd=scratch)
     monkeypatch.setenv("ANABRANCH_BIN", str(scratch / "target/debug/anabranch"))
     output("cargo", "build", **options)
     with Server() as server:

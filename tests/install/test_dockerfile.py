@@ -14,13 +14,14 @@ import pytest
 from docker.utils.build import exclude_paths
 
 from harness.server import Server, binary
-from install.conftest import BUILD_SECONDS, ROOT, check_server, output, plain_environment
+from install.conftest import BUILD_SECONDS, ROOT, check_server, output, plain_environment, warm_start
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="the image's user and root directory need root")
 
 #: Checks the arguments of `cargo build`, and takes the binaries that the tests have built in place of compiling.
 CARGO_WITHOUT_COMPILER = """#!/bin/bash
 set -euo pipefail
+[ "$1" != metadata ] || exec {cargo} "$@"
 [ "$1 $2" = "build --release" ]
 test -f "$ANABRANCH_CONSOLE_PAGES/index.html"
 mkdir -p target/release
@@ -50,7 +51,7 @@ def context(tmp_path_factory) -> Path:
     for name in exclude_paths(str(ROOT), patterns):
         if (ROOT / name).is_symlink() or (ROOT / name).is_file():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, folder / name, follow_symlinks=False)
+            shutil.copy2(ROOT / name, folder / name, follow_symlinks=False)
     return folder
 
 
@@ -66,10 +67,10 @@ def build(context: Path, folder: Path, environment: dict[str, str]) -> Stage:
         match keyword, rest.split():
             case "FROM", [*_, name]:
                 stage = stages[name] = Stage(folder / name)
-                stage.root.mkdir()
+                stage.root.mkdir(exist_ok=True)
             case "WORKDIR", [workdir]:
                 stage.workdir = workdir
-                stage.path(".").mkdir(parents=True)
+                stage.path(".").mkdir(parents=True, exist_ok=True)
             case "COPY", [*flags, source, target]:
                 base = stages[flags[0].removeprefix("--from=")].root if flags else context
                 output("cp", "--archive", "--no-target-directory", base / source.lstrip("/"), stage.path(target))
@@ -122,6 +123,8 @@ def check_image(image: Stage) -> None:
         check_server(server)
     assert "put-records" in output(*inside, *image.entrypoint, "bench", "--help")
     assert "Usage" in output(*inside, "anabranch-operator", "--help")
+    licences = (image.root / "usr/share/doc/anabranch/THIRD-PARTY-LICENSES").read_text()
+    assert "preact" in licences and "tokio" in licences
 
 
 def test_context_has_the_whole_workspace(context):
@@ -157,6 +160,7 @@ def test_image_from_binaries_that_are_built(context, tmp_path):
 @pytest.mark.timeout(BUILD_SECONDS)
 def test_image_from_sources(context, tmp_path):
     try:
-        check_image(build(context, tmp_path, plain_environment()))
+        environment = plain_environment() | warm_start("release", tmp_path / "build/src/target")
+        check_image(build(context, tmp_path, environment))
     finally:
         shutil.rmtree(tmp_path / "build/src/target", ignore_errors=True)

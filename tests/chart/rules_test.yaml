@@ -53,6 +53,28 @@ tests:
               runbook: docs/runbooks/consumer-lag.md
               console: /console/streams/s/consumers
 
+  - name: a lag that stays unknown, also of an unknown stream, and one that is unknown until the first checkpoint
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_consumer_lag_unknown_shards{namespace="a", stream="s", consumer="stuck"}', values: '2x40'}
+      - {series: 'anabranch_consumer_lag_unknown_shards{namespace="a", consumer="lost"}', values: '1x40'}
+      - {series: 'anabranch_consumer_lag_unknown_shards{namespace="a", stream="s", consumer="new"}', values: '2x10 0x30'}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: AnabranchConsumerLagUnknown, exp_alerts: []}
+      - eval_time: 31m
+        alertname: AnabranchConsumerLagUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, stream: s, consumer: stuck}
+            exp_annotations:
+              summary: The lag of consumer stuck is unknown in 2 of its shards
+              runbook: docs/runbooks/consumer-lag-unknown.md
+              console: /console/streams/s/consumers
+          - exp_labels: {severity: warning, namespace: a, consumer: lost}
+            exp_annotations:
+              summary: The lag of consumer lost is unknown in 1 of its shards
+              runbook: docs/runbooks/consumer-lag-unknown.md
+              console: /console/
+
   - name: a consumer whose records expire soon, in one of two shards
     interval: 15s
     input_series:

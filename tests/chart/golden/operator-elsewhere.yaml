@@ -245,6 +245,14 @@ data:
               summary: 'Consumer {{ $labels.consumer }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind'
               runbook: docs/runbooks/consumer-lag.md
               console: '/console/streams/{{ $labels.stream }}/consumers'
+          - alert: AnabranchConsumerLagUnknown
+            expr: max by (namespace, stream, consumer) (anabranch_consumer_lag_unknown_shards) > 0
+            for: 30m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The lag of consumer {{ $labels.consumer }} is unknown in {{ $value }} of its shards'
+              runbook: docs/runbooks/consumer-lag-unknown.md
+              console: '/console/{{ with $labels.stream }}streams/{{ . }}/consumers{{ end }}'
           - alert: AnabranchRecordsExpire
             expr: min by (namespace, stream, consumer) (anabranch_consumer_expiry_seconds) < 4 * 3600
             for: 1m
@@ -865,7 +873,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: dc1156ee4635fd8c9dab3fe0c129d72df3ed6c6a0e7bf3078bfb187b4a8a8dcd
+        checksum/config: 0d2c3b92d64fcdfe42023beba5554d93f563a6ad7c052f4829258362405b9164
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

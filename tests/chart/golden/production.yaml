@@ -1126,6 +1126,14 @@ spec:
             summary: 'Consumer {{ $labels.consumer }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind'
             runbook: docs/runbooks/consumer-lag.md
             console: '/console/streams/{{ $labels.stream }}/consumers'
+        - alert: AnabranchConsumerLagUnknown
+          expr: max by (namespace, stream, consumer) (anabranch_consumer_lag_unknown_shards) > 0
+          for: 30m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The lag of consumer {{ $labels.consumer }} is unknown in {{ $value }} of its shards'
+            runbook: docs/runbooks/consumer-lag-unknown.md
+            console: '/console/{{ with $labels.stream }}streams/{{ . }}/consumers{{ end }}'
         - alert: AnabranchRecordsExpire
           expr: min by (namespace, stream, consumer) (anabranch_consumer_expiry_seconds) < 4 * 3600
           for: 1m

@@ -11,7 +11,7 @@ use anabranch_wire::shapes::{Record, StreamDescriptionSummary};
 pub(crate) fn unpack(data: &Blob) -> impl Iterator<Item = Blob> {
     let packed = Aggregate::parse(data);
     let single = packed.is_none().then(|| data.clone());
-    let packed: Vec<Blob> = packed.map_or_else(Vec::new, |packed| packed.records().collect());
+    let packed = packed.into_iter().flat_map(|packed| packed.records());
     single.into_iter().chain(packed)
 }
 

@@ -9,22 +9,19 @@
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
 use prost::Message;
-use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+};
 
 use crate::Blob;
 
 const MAGIC: [u8; 4] = [0xF3, 0x89, 0x9A, 0xC2];
 const DIGEST_BYTES: usize = 16;
 
-#[derive(Clone, PartialEq, Message)]
-struct AggregatedRecord {
-    #[prost(string, repeated, tag = "1")]
-    partition_key_table: Vec<String>,
-    #[prost(string, repeated, tag = "2")]
-    explicit_hash_key_table: Vec<String>,
-    #[prost(message, repeated, tag = "3")]
-    records: Vec<PackedRecord>,
-}
+/// The repeated fields of `AggregatedRecord`.
+const PARTITION_KEY: u32 = 1;
+const EXPLICIT_HASH_KEY: u32 = 2;
+const RECORD: u32 = 3;
 
 #[derive(Clone, PartialEq, Message)]
 struct PackedRecord {
@@ -36,11 +33,20 @@ struct PackedRecord {
     data: Bytes,
 }
 
-/// The records in the data of another one.
+/// The records in the data of another one. They are decoded one at a time, because each can be as short as two bytes.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Aggregate(AggregatedRecord);
+pub struct Aggregate {
+    /// A valid `AggregatedRecord`.
+    message: Bytes,
+    records: usize,
+}
 
 impl Aggregate {
+    /// Whether `data` starts like an aggregate.
+    pub fn has_magic(data: &[u8]) -> bool {
+        data.starts_with(&MAGIC)
+    }
+
     /// `None` if the data is that of a single record.
     pub fn parse(data: &Blob) -> Option<Self> {
         let packed = data.as_ref().strip_prefix(&MAGIC)?;
@@ -49,52 +55,99 @@ impl Aggregate {
             return None;
         }
         let message = data.0.slice(MAGIC.len()..MAGIC.len() + end);
-        AggregatedRecord::decode(message).ok().map(Self)
+        let (mut rest, mut records) = (&message[..], 0);
+        while !rest.is_empty() {
+            let (tag, content) = next_field(&mut rest)?;
+            if tag == RECORD {
+                PackedRecord::decode(message.slice_ref(content)).ok()?;
+                records += 1;
+            } else {
+                str::from_utf8(content).ok()?;
+            }
+        }
+        Some(Self { message, records })
     }
 
-    /// Whether `data` looks like an aggregate with more than `max` records and keys. [`Self::parse`] needs some 60 bytes of
-    /// memory for each, and one can be as short as two bytes.
+    /// Whether `data` looks like an aggregate with more than `max` records and keys.
     pub fn has_more_entries(data: &[u8], max: usize) -> bool {
         let packed = data.strip_prefix(&MAGIC).unwrap_or_default();
         let mut rest = &packed[..packed.len().saturating_sub(DIGEST_BYTES)];
-        (0..=max).all(|_| {
-            decode_key(&mut rest).is_ok_and(|(tag, wire_type)| {
-                skip_field(wire_type, tag, &mut rest, DecodeContext::default()).is_ok()
-            })
-        })
+        (0..=max).all(|_| !rest.is_empty() && next_field(&mut rest).is_some())
     }
 
     /// The data of each record, in order.
-    pub fn records(&self) -> impl ExactSizeIterator<Item = Blob> + '_ {
-        self.0.records.iter().map(|it| Blob(it.data.clone()))
+    pub fn records(&self) -> impl ExactSizeIterator<Item = Blob> + use<> {
+        self.packed_records().map(|it| Blob(it.data))
     }
 
-    /// The partition key of each record, in order.
+    /// The partition key of each record, in order. Needs 16 bytes of memory for each key.
     pub fn partition_keys(&self) -> impl Iterator<Item = Option<&str>> + '_ {
-        self.0.records.iter().map(|it| {
-            let index = usize::try_from(it.partition_key_index).ok()?;
-            self.0.partition_key_table.get(index).map(String::as_str)
+        let keys = self.fields().filter(|(tag, _)| *tag == PARTITION_KEY);
+        let keys: Vec<_> = keys.map(|(_, key)| key).collect();
+        self.packed_records().map(move |it| {
+            let key: &[u8] = keys.get(usize::try_from(it.partition_key_index).ok()?)?;
+            str::from_utf8(key).ok()
         })
     }
 
     /// Replaces the data of each record, or removes the record.
     #[must_use]
-    pub fn filter_map(mut self, mut change: impl FnMut(Blob) -> Option<Blob>) -> Self {
-        let records = std::mem::take(&mut self.0.records).into_iter();
-        let changed = records.filter_map(|record| {
-            let data = change(Blob(record.data.clone()))?.0;
-            Some(PackedRecord { data, ..record })
-        });
-        self.0.records = changed.collect();
-        self
+    pub fn filter_map(self, mut change: impl FnMut(Blob) -> Option<Blob>) -> Self {
+        let (mut message, mut records) = (Vec::new(), 0);
+        for table in [PARTITION_KEY, EXPLICIT_HASH_KEY] {
+            for (tag, key) in self.fields().filter(|(tag, _)| *tag == table) {
+                encode_key(tag, WireType::LengthDelimited, &mut message);
+                encode_varint(key.len() as u64, &mut message);
+                message.extend_from_slice(key);
+            }
+        }
+        for record in self.packed_records() {
+            if let Some(Blob(data)) = change(Blob(record.data)) {
+                let record = PackedRecord { data, ..record };
+                prost::encoding::message::encode(RECORD, &record, &mut message);
+                records += 1;
+            }
+        }
+        let message = message.into();
+        Self { message, records }
     }
 
     /// The data of one record that contains them all.
     pub fn to_blob(&self) -> Blob {
-        let message = self.0.encode_to_vec();
-        let digest = Md5::digest(&message);
-        Blob::from([&MAGIC[..], &message, &digest].concat())
+        let digest = Md5::digest(&self.message);
+        Blob::from([&MAGIC[..], &self.message, &digest].concat())
     }
+
+    fn fields(&self) -> impl Iterator<Item = (u32, &[u8])> {
+        let mut rest = &self.message[..];
+        std::iter::from_fn(move || next_field(&mut rest))
+    }
+
+    fn packed_records(&self) -> impl ExactSizeIterator<Item = PackedRecord> + use<> {
+        let (message, mut at) = (self.message.clone(), 0);
+        (0..self.records).map(move |_| {
+            let mut rest = &message[at..];
+            let mut fields = std::iter::from_fn(|| next_field(&mut rest));
+            let found = fields.find(|(tag, _)| *tag == RECORD);
+            let (_, content) = found.expect("the records are counted");
+            at = message.len() - rest.len();
+            PackedRecord::decode(message.slice_ref(content)).expect("the message is valid")
+        })
+    }
+}
+
+/// Takes a field from `rest`: its tag, and its content if the tag is known. `None` if there is no valid field.
+fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
+    let (tag, wire_type) = decode_key(rest).ok()?;
+    if !(PARTITION_KEY..=RECORD).contains(&tag) {
+        skip_field(wire_type, tag, rest, DecodeContext::default()).ok()?;
+        return Some((tag, &[]));
+    }
+    if wire_type != WireType::LengthDelimited {
+        return None;
+    }
+    let length = usize::try_from(decode_varint(rest).ok()?).ok()?;
+    Some((tag, rest.split_off(..length)?))
 }
 
 #[cfg(test)]
@@ -130,6 +183,28 @@ mod tests {
         damaged[10] ^= 1;
         for data in [Vec::new(), MAGIC.to_vec(), b"{}".to_vec(), damaged] {
             assert_eq!(Aggregate::parse(&Blob::from(data)), None);
+        }
+    }
+
+    #[test]
+    fn fields_have_any_order_and_one_invalid_field_makes_a_single_record() {
+        let parse = |message: &[u8]| {
+            Aggregate::parse(&[&MAGIC[..], message, &Md5::digest(message)].concat().into())
+        };
+        let valid = b"\x1a\x05\x08\x01\x1a\x01a\x0a\x01j\x20\x07\x1a\x00\x0a\x01k";
+        let aggregate = parse(valid).expect("an aggregate");
+        for aggregate in [aggregate.clone(), aggregate.filter_map(Some)] {
+            let records = aggregate.records().map(|it| it.0);
+            assert_eq!(records.collect::<Vec<_>>(), ["a", ""]);
+            assert!(aggregate.partition_keys().eq([Some("k"), Some("j")]));
+        }
+        for invalid in [
+            &b"\x1a\x02\x08"[..],
+            b"\x1a\x01\x08",
+            b"\x18\x00",
+            b"\x0a\x01\xff",
+        ] {
+            assert_eq!(parse(&[&valid[..], invalid].concat()), None);
         }
     }
 

@@ -6,14 +6,13 @@
 use std::collections::HashMap;
 
 use anabranch_domain::catalog::{RecordDistribution, Stream};
+use anabranch_wire::Aggregate;
 
 use super::KeyedRecord;
 
 /// Each change of shard costs one more commit in a row. A key with more of them in one put only fills the required
 /// member while explicit hash keys spread the load. Its order is kept within each shard.
 const SHARD_CHANGES_MAX: usize = 16;
-/// The start of an aggregated record of the KPL, which gives all of them the same partition key.
-const AGGREGATED: [u8; 4] = [0xf3, 0x89, 0x9a, 0xc2];
 
 /// For each record, the index of the previous one with its key. Empty if no record has to wait.
 pub(super) fn predecessors(stream: &Stream, records: &[KeyedRecord]) -> Vec<Option<usize>> {
@@ -23,8 +22,9 @@ pub(super) fn predecessors(stream: &Stream, records: &[KeyedRecord]) -> Vec<Opti
     }
     let mut by_key: HashMap<&str, Vec<usize>> = HashMap::new();
     for (place, KeyedRecord { record, .. }) in records.iter().enumerate() {
+        // The KPL gives all aggregated records the same partition key.
         if let Some(key) = record.partition_key.as_deref()
-            && !record.data.starts_with(&AGGREGATED)
+            && !Aggregate::has_magic(&record.data)
         {
             by_key.entry(key).or_default().push(place);
         }

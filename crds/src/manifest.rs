@@ -4,10 +4,14 @@
 //! Parses `DataStream`s into [`DesiredStream`]s and `Pipe`s into [`DesiredPipe`]s, with the Secrets that pipes use. Errors name
 //! the file, the document, the field and the correction. Documents of other kinds are returned as [`SkippedDocument`], so a file
 //! may contain a whole installation.
+//!
+//! Release 743f1a3 read only `.yaml` and `.yml` files, and no lists. A directory that it accepted must stay valid. So there, the
+//! items of lists and then the other files come last, and their errors become [`Manifests::invalid`].
 
 use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::{fs, io, mem};
 
 use anabranch_user_files::{Document, Yaml, YamlError, read_text};
 use k8s_openapi::api::core::v1::Secret;
@@ -36,6 +40,8 @@ pub struct Manifests {
     pub skipped: Vec<SkippedDocument>,
     /// Entries of the directory that are not read and not hidden, for the caller to report.
     pub skipped_files: Vec<PathBuf>,
+    /// Errors that leave out a file, a document or an item of a list, for the caller to report.
+    pub invalid: Vec<String>,
 }
 
 /// A document of a kind that is not read.
@@ -130,7 +136,7 @@ pub enum ManifestError {
         /// The field and the correction.
         reason: InvalidSpec,
     },
-    /// Two documents define the same stream or pipe.
+    /// Two documents define the same stream, pipe or Secret.
     #[error(
         "{location}: {path}: {name} is also the name of the {what} in {first}: remove one of them"
     )]
@@ -141,7 +147,7 @@ pub enum ManifestError {
         path: &'static str,
         /// The name.
         name: String,
-        /// `stream` or `pipe`.
+        /// `stream`, `pipe` or `Secret`.
         what: &'static str,
         /// Location of the first document.
         first: Box<DocumentLocation>,
@@ -164,9 +170,11 @@ impl Manifests {
             entries.into_iter().partition(is_manifest);
         // A mounted ConfigMap has entries such as `..data`.
         skipped_files.retain(|path| !is_hidden(path));
+        let mut reader = Reader::default();
+        reader.read_directory(&files)?;
         Ok(Self {
             skipped_files,
-            ..Self::read_files(&files)?
+            ..reader.manifests
         })
     }
 
@@ -174,11 +182,7 @@ impl Manifests {
     pub fn read_files(files: &[PathBuf]) -> Result<Self, ManifestError> {
         let mut reader = Reader::default();
         for file in files {
-            let text = read_text(file, FILE_BYTES_MAX).map_err(|source| ManifestError::Read {
-                path: file.clone(),
-                source,
-            })?;
-            reader.read(file, &text)?;
+            reader.read_file(file)?;
         }
         Ok(reader.manifests)
     }
@@ -207,16 +211,81 @@ fn is_hidden(path: &Path) -> bool {
     name.as_encoded_bytes().starts_with(b".")
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Mode {
+    #[default]
+    Strict,
+    /// Strict, and the items of lists are left for later.
+    DeferItems,
+    /// What has an error is left out.
+    Lenient,
+}
+
 /// Collects the documents of all files.
 #[derive(Default)]
 struct Reader {
     manifests: Manifests,
-    /// Location of the document that defines each stream and pipe.
+    /// Location of the document that defines each stream, pipe and Secret.
     defined_in: BTreeMap<(&'static str, String), DocumentLocation>,
     schemas: Schemas,
+    mode: Mode,
+    deferred: Vec<(serde_yaml::Value, DocumentLocation)>,
 }
 
 impl Reader {
+    fn read_directory(&mut self, files: &[PathBuf]) -> Result<(), ManifestError> {
+        let is_yaml = |file: &&PathBuf| {
+            file.extension()
+                .is_some_and(|it| it == "yaml" || it == "yml")
+        };
+        let (yaml, others): (Vec<_>, Vec<_>) = files.iter().partition(is_yaml);
+        self.mode = Mode::DeferItems;
+        for file in yaml {
+            self.read_file(file)?;
+        }
+        self.mode = Mode::Lenient;
+        for (item, location) in mem::take(&mut self.deferred) {
+            self.read_item(item, location)?;
+        }
+        for file in others {
+            let read = self.read_file(file);
+            read.or_else(|error| self.tolerate(error))?;
+        }
+        Ok(())
+    }
+
+    fn tolerate(&mut self, error: ManifestError) -> Result<(), ManifestError> {
+        if self.mode != Mode::Lenient {
+            return Err(error);
+        }
+        self.manifests.invalid.push(match error.source() {
+            Some(source) => format!("{error}: {source}"),
+            None => error.to_string(),
+        });
+        Ok(())
+    }
+
+    fn read_file(&mut self, file: &Path) -> Result<(), ManifestError> {
+        let text = read_text(file, FILE_BYTES_MAX).map_err(|source| ManifestError::Read {
+            path: file.to_owned(),
+            source,
+        })?;
+        self.read(file, &text)
+    }
+
+    fn read_item(
+        &mut self,
+        item: serde_yaml::Value,
+        location: DocumentLocation,
+    ) -> Result<(), ManifestError> {
+        if self.mode == Mode::DeferItems {
+            self.deferred.push((item, location));
+            return Ok(());
+        }
+        let read = self.read_document(Document::part(item), location);
+        read.or_else(|error| self.tolerate(error))
+    }
+
     fn read(&mut self, file: &Path, text: &str) -> Result<(), ManifestError> {
         let yaml = Yaml::new(text).map_err(|reason| ManifestError::Limit {
             path: file.to_owned(),
@@ -236,7 +305,10 @@ impl Reader {
                         .skipped
                         .push(SkippedDocument { location, kind });
                 }
-                Ok(document) => self.read_document(document, location)?,
+                Ok(document) => {
+                    let read = self.read_document(document, location);
+                    read.or_else(|error| self.tolerate(error))?;
+                }
                 Err(reason) => return Err(ManifestError::Document { location, reason }),
             }
         }
@@ -251,8 +323,9 @@ impl Reader {
         if document.is_empty() {
             return Ok(());
         }
-        // Earlier releases ignored `.json` files, so a directory may contain some with data.
-        if !document.value().is_mapping() && !has_extension(&location.file, &["json"]) {
+        // A `.json` file, and a list of another kind, may contain any data.
+        let may_be_data = location.item.is_some() || has_extension(&location.file, &["json"]);
+        if !document.value().is_mapping() && !may_be_data {
             return Err(ManifestError::NoObject { location });
         }
         let kind = text_of(&document, "kind");
@@ -267,7 +340,7 @@ impl Reader {
                     item: location.item.or(Some(number)),
                     ..location.clone()
                 };
-                self.read_document(Document::part(item.clone()), location)?;
+                self.read_item(item.clone(), location)?;
             }
         } else if kind == DataStream::kind(&()) {
             let object: DataStream = parse(document, location.clone(), &mut self.schemas)?;
@@ -281,8 +354,11 @@ impl Reader {
             self.manifests.pipes.push(pipe);
         } else if kind == "Secret" {
             let secret = document.parse().map_err(YamlError::redacted);
-            let secret = secret.map_err(|reason| ManifestError::Document { location, reason })?;
-            self.add_secret(secret);
+            let secret = secret.map_err(|reason| ManifestError::Document {
+                location: location.clone(),
+                reason,
+            })?;
+            self.add_secret(secret, location)?;
         } else {
             self.manifests
                 .skipped
@@ -312,14 +388,24 @@ impl Reader {
         Ok(())
     }
 
-    fn add_secret(&mut self, secret: Secret) {
+    fn add_secret(
+        &mut self,
+        secret: Secret,
+        location: DocumentLocation,
+    ) -> Result<(), ManifestError> {
+        let name = secret.metadata.name.unwrap_or_default();
+        let defined = self.define("Secret", "metadata.name", &name, location);
+        // Otherwise the last Secret of a name counts.
+        if self.mode == Mode::Lenient {
+            defined?;
+        }
         let encoded = secret.data.into_iter().flatten();
         let decoded =
             encoded.filter_map(|(key, value)| Some((key, String::from_utf8(value.0).ok()?)));
         let plain = secret.string_data.into_iter().flatten();
-        let name = secret.metadata.name.unwrap_or_default();
         let entries = decoded.chain(plain).collect();
         self.manifests.secrets.insert(name, entries);
+        Ok(())
     }
 }
 

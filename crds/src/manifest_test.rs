@@ -153,6 +153,55 @@ fn what_is_no_manifest_is_reported_and_stops_nothing() {
 }
 
 #[test]
+fn what_release_743f1a3_ignored_neither_stops_nor_replaces_a_yaml_document() {
+    let secret = |value| {
+        format!(
+            r#"{{"apiVersion": "v1", "kind": "Secret", "metadata": {{"name": "s"}}, "stringData": {{"k": "{value}"}}}}"#
+        )
+    };
+    let object = |name: &str, shards| {
+        format!(
+            r#"{{"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {{"name": "{name}"}}, "spec": {{"shards": {shards}}}}}"#
+        )
+    };
+    let list = |item: &str| format!("kind: List\nitems: [{item}]").into_bytes();
+    let yaml = format!("{}---\n{}", stream("  shards: 4"), secret("yaml"));
+    let expected = read(&yaml).expect("readable");
+    let files: [(&str, Vec<u8>, &str); 12] = [
+        ("a.json", "{\"a\": ".into(), "document 1"),
+        ("a.json", b"\"M\xfcller\"".into(), "not valid UTF-8"),
+        (
+            "a.json",
+            ["[", "]"].map(|it| it.repeat(200)).concat().into(),
+            "levels of nesting",
+        ),
+        ("a.json", r#"{"kind": "Pipe"}"#.into(), "apiVersion"),
+        ("a.json", object("clicks", 0).into(), "spec.shards"),
+        ("a.json", object("orders", 1).into(), "b.yaml, document 1"),
+        ("c.json", object("orders", 1).into(), "b.yaml, document 1"),
+        ("c.json", secret("json").into(), "b.yaml, document 2"),
+        ("a.YAML", "text".into(), "expected an object"),
+        ("a.yaml", list(&object("orders", 1)), "b.yaml, document 1"),
+        ("a.yaml", list(&object("clicks", 0)), "item 1: spec.shards"),
+        ("c.yaml", list(&secret("list")), "b.yaml, document 2"),
+    ];
+    for (name, content, reason) in files {
+        let directory = tempfile::tempdir().expect("directory");
+        fs::write(directory.path().join("b.yaml"), &yaml).expect("written");
+        fs::write(directory.path().join(name), content).expect("written");
+        let mut manifests = Manifests::read(directory.path()).expect(reason);
+        let invalid = manifests.invalid.pop().expect(reason);
+        assert!(
+            invalid.contains(name) && invalid.contains(reason),
+            "{invalid}"
+        );
+        assert_eq!(manifests, expected);
+    }
+    let foreign = read("kind: AllowList\nitems: [text]").expect("another kind");
+    assert_eq!(foreign.skipped.len(), 1);
+}
+
+#[test]
 fn an_error_in_a_list_names_the_item() {
     let text = "kind: List\nitems:\n- {kind: Other}\n\
         - {apiVersion: anabranch.dev/v1alpha1, kind: DataStream, metadata: {name: a}, spec: {shards: four}}";

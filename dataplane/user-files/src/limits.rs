@@ -2,15 +2,16 @@
 //!
 //! `serde_yaml` cannot do it: it loads a whole document first, in a time that grows with the square of the depth.
 
-use std::collections::HashMap;
+use std::ops::Range;
 
-use granit_parser::{ErrorKind, Event, Parser};
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle};
 
 use crate::YamlError;
+use crate::yaml::MERGE_KEY;
 
 /// The limit of `serde_yaml`.
 pub(crate) const DEPTH_MAX: usize = 128;
-/// Keys, scalars, lists and maps in one file, with aliases expanded. A `DataStream` has about 30.
+/// Keys, scalars, lists, maps and anchors in one file, with aliases expanded. A `DataStream` has about 30.
 pub(crate) const VALUES_MAX: usize = 500_000;
 /// The text of all scalars in one file, with aliases expanded.
 pub(crate) const TEXT_BYTES_MAX: usize = 16 << 20;
@@ -19,14 +20,20 @@ pub(crate) const TEXT_BYTES_MAX: usize = 16 << 20;
 struct Size {
     values: usize,
     text_bytes: usize,
+    /// Scalars with the text `<<`.
+    merge_keys: usize,
 }
 
 /// Leaves syntax errors to `serde_yaml`, which decides what is valid.
-pub(crate) fn check(text: &str) -> Result<(), YamlError> {
+///
+/// Returns for each `<<`, with aliases expanded, whether it has no quotes. `serde_yaml` does not tell.
+pub(crate) fn check(text: &str) -> Result<Vec<bool>, YamlError> {
+    let mut unquoted = Vec::new();
     let mut total = Size::default();
     // The anchor of each open list or map, and the total before it. Anchor 0 stands for none.
     let mut open: Vec<(usize, Size)> = Vec::new();
-    let mut anchored: HashMap<usize, Size> = HashMap::new();
+    // The totals before and after each anchor. The parser numbers them in a row.
+    let mut anchored: Vec<Option<Range<Size>>> = Vec::new();
     for event in Parser::new_from_str(text) {
         let (event, line) = match event {
             Ok((event, span)) => (event, span.start.line()),
@@ -37,10 +44,14 @@ pub(crate) fn check(text: &str) -> Result<(), YamlError> {
             Err(_) => break,
         };
         let complete = match event {
-            Event::Scalar(text, _, anchor, _) => {
+            Event::Scalar(text, style, anchor, _) => {
                 let before = total;
                 total.values += 1;
                 total.text_bytes += text.len();
+                if text == MERGE_KEY {
+                    total.merge_keys += 1;
+                    unquoted.push(style == ScalarStyle::Plain);
+                }
                 Some((anchor, before))
             }
             Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
@@ -51,19 +62,20 @@ pub(crate) fn check(text: &str) -> Result<(), YamlError> {
             Event::SequenceEnd | Event::MappingEnd => open.pop(),
             Event::Alias(anchor) => {
                 // An alias within its own anchor expands without end.
-                let size = anchored.get(&anchor).ok_or(YamlError::TooLarge { line })?;
-                total.values += size.values;
-                total.text_bytes += size.text_bytes;
+                let totals = anchored.get(anchor).and_then(Option::as_ref);
+                let Range { start, end } = totals.ok_or(YamlError::TooLarge { line })?;
+                total.values += end.values - start.values;
+                total.text_bytes += end.text_bytes - start.text_bytes;
+                total.merge_keys += end.merge_keys - start.merge_keys;
+                unquoted.extend_from_within(start.merge_keys..end.merge_keys);
                 None
             }
             _ => None,
         };
         if let Some((anchor @ 1.., before)) = complete {
-            let size = Size {
-                values: total.values - before.values,
-                text_bytes: total.text_bytes - before.text_bytes,
-            };
-            anchored.insert(anchor, size);
+            anchored.resize(anchored.len().max(anchor + 1), None);
+            anchored[anchor] = Some(before..total);
+            total.values += 1;
         }
         if open.len() > DEPTH_MAX {
             return Err(YamlError::TooDeep { line });
@@ -72,5 +84,5 @@ pub(crate) fn check(text: &str) -> Result<(), YamlError> {
             return Err(YamlError::TooLarge { line });
         }
     }
-    Ok(())
+    Ok(unquoted)
 }

@@ -2,23 +2,28 @@
 
 use std::borrow::Cow;
 
+use granit_parser::{Event, Parser, ScalarStyle};
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_yaml::{Deserializer, Value};
 
 use crate::{YamlError, json, limits};
 
-const MERGE_KEY: &str = "<<";
+pub(crate) const MERGE_KEY: &str = "<<";
 
 /// A text within the limits of depth and size. Has no `Debug`, because it may contain secrets.
-pub struct Yaml<'a>(Cow<'a, str>);
+pub struct Yaml<'a> {
+    text: Cow<'a, str>,
+    /// For each `<<`, whether it has no quotes. With them, it is an ordinary key.
+    unquoted: Vec<bool>,
+}
 
 impl<'a> Yaml<'a> {
     /// Checks the limits.
     pub fn new(text: &'a str) -> Result<Self, YamlError> {
         let text = json::to_yaml(text).map_or(Cow::Borrowed(text), Cow::Owned);
-        limits::check(&text)?;
-        Ok(Self(text))
+        let unquoted = limits::check(&text)?;
+        Ok(Self { text, unquoted })
     }
 
     /// Parses a text that has one document, besides empty ones.
@@ -32,8 +37,8 @@ impl<'a> Yaml<'a> {
         let first = match first {
             Ok(first) => first,
             // A `Value` cannot hold an integer of 20 digits, which a field for text accepts.
-            Err(_) if !text.contains(MERGE_KEY) => {
-                return serde_yaml::from_str(&yaml.0)
+            Err(_) if !yaml.unquoted.contains(&true) => {
+                return serde_yaml::from_str(&yaml.text)
                     .map_err(|error| YamlError::in_text(&error, text));
             }
             Err(error) => return Err(error),
@@ -47,13 +52,19 @@ impl<'a> Yaml<'a> {
     /// All documents, also empty ones. The caller must stop at the first error.
     pub fn documents(&self) -> impl Iterator<Item = Result<Document<'_>, YamlError>> {
         // A `Deserializer` is used up by the value, and only it knows the lines. So the text is parsed twice.
-        let pairs = Deserializer::from_str(&self.0).zip(Deserializer::from_str(&self.0));
-        pairs.map(|(first, second)| {
-            let text = &*self.0;
+        let pairs = Deserializer::from_str(&self.text).zip(Deserializer::from_str(&self.text));
+        let mut unquoted = self.unquoted.iter().copied();
+        pairs.map(move |(first, second)| {
+            let text = &*self.text;
             let value = Value::deserialize(first);
             let mut value = value.map_err(|error| YamlError::in_text(&error, text))?;
-            let source = (!merge(&mut value)?).then_some((second, text));
-            Ok(Document { value, source })
+            let source = (!merge(&mut value, &mut unquoted)).then_some(second);
+            let text = Some(text);
+            Ok(Document {
+                value,
+                source,
+                text,
+            })
         })
     }
 }
@@ -61,15 +72,20 @@ impl<'a> Yaml<'a> {
 /// One document of a file, or a part of one.
 pub struct Document<'a> {
     value: Value,
-    /// With the whole text. `None` if the value does not stand there in this form.
-    source: Option<(Deserializer<'a>, &'a str)>,
+    /// `None` if the value does not stand in the text in this form.
+    source: Option<Deserializer<'a>>,
+    /// Of the whole file. `None` for a part.
+    text: Option<&'a str>,
 }
 
 impl Document<'_> {
     /// A part of another document. Its errors name a field, but no line.
     pub fn part(value: Value) -> Self {
-        let source = None;
-        Self { value, source }
+        Self {
+            value,
+            source: None,
+            text: None,
+        }
     }
 
     /// The content, with merge keys resolved.
@@ -82,18 +98,34 @@ impl Document<'_> {
     }
 
     pub fn parse<T: DeserializeOwned>(self) -> Result<T, YamlError> {
-        if let Some((source, text)) = self.source {
+        if let Some((source, text)) = self.source.zip(self.text) {
             return T::deserialize(source).map_err(|error| YamlError::in_text(&error, text));
         }
-        // Only errors from text name the field. The result does not come from that text, where `1.10` has become `1.1`.
+        // Only text names the field of an error, and gives a number to a field for text. But `1.10` has become `1.1` there.
         let text = serde_yaml::to_string(&self.value)?;
-        serde_yaml::from_value(self.value).map_err(|error| {
-            YamlError::Invalid(match serde_yaml::from_str::<T>(&text) {
-                Ok(_) => format!("{error}: put the value in quotes"),
-                Err(error) => without_line(&error),
-            })
+        serde_yaml::from_value(self.value).or_else(|error| match serde_yaml::from_str(&text) {
+            Ok(parsed) if self.text.is_some_and(has_canonical_scalars) => Ok(parsed),
+            Ok(_) => Err(YamlError::Invalid(format!(
+                "{error}: put the value in quotes"
+            ))),
+            Err(error) => Err(YamlError::Invalid(without_line(&error))),
         })
     }
+}
+
+/// Whether each number, boolean and null is written as `serde_yaml` writes it.
+fn has_canonical_scalars(text: &str) -> bool {
+    Parser::new_from_str(text).all(|event| match event {
+        Ok((Event::Scalar(written, ScalarStyle::Plain, ..), _)) => {
+            match serde_yaml::from_str::<Value>(&written) {
+                Ok(value @ (Value::Number(_) | Value::Bool(_) | Value::Null)) => {
+                    serde_yaml::to_string(&value).is_ok_and(|it| it.trim_end() == written)
+                }
+                _ => true,
+            }
+        }
+        event => event.is_ok(),
+    })
 }
 
 fn without_line(error: &serde_yaml::Error) -> String {
@@ -104,37 +136,56 @@ fn without_line(error: &serde_yaml::Error) -> String {
 }
 
 /// Resolves merge keys, and returns whether there were any. `Value::apply_merge` misses those in a map that is merged itself.
-fn merge(value: &mut Value) -> Result<bool, YamlError> {
+///
+/// Takes one of `unquoted` for each `<<`, in the order of the text.
+fn merge(value: &mut Value, unquoted: &mut impl Iterator<Item = bool>) -> bool {
     let mut is_changed = false;
     match value {
+        Value::String(text) if text == MERGE_KEY => _ = unquoted.next(),
+        Value::Tagged(tagged) => is_changed = merge(&mut tagged.value, unquoted),
         Value::Sequence(items) => {
             for item in items {
-                is_changed |= merge(item)?;
+                is_changed |= merge(item, unquoted);
             }
         }
         Value::Mapping(entries) => {
-            for entry in entries.values_mut() {
-                is_changed |= merge(entry)?;
+            let mut has_merge_key = false;
+            for (key, entry) in entries.iter_mut() {
+                match key {
+                    Value::String(key) if key == MERGE_KEY => {
+                        has_merge_key = unquoted.next().unwrap_or(true) && has_only_maps(entry);
+                    }
+                    Value::String(_) => {}
+                    key => _ = merge(&mut key.clone(), unquoted),
+                }
+                is_changed |= merge(entry, unquoted);
             }
-            let sources = match entries.shift_remove(MERGE_KEY) {
-                None => return Ok(is_changed),
+            let sources = match has_merge_key
+                .then(|| entries.shift_remove(MERGE_KEY))
+                .flatten()
+            {
+                None => return is_changed,
                 Some(Value::Sequence(sources)) => sources,
                 Some(source) => vec![source],
             };
             for source in sources {
-                let Value::Mapping(source) = source else {
-                    let reason = "the merge key `<<` needs a map or a list of maps";
-                    return Err(YamlError::Invalid(reason.to_owned()));
-                };
-                for (key, value) in source {
-                    entries.entry(key).or_insert(value);
+                if let Value::Mapping(source) = source {
+                    for (key, value) in source {
+                        entries.entry(key).or_insert(value);
+                    }
                 }
             }
             is_changed = true;
         }
         _ => {}
     }
-    Ok(is_changed)
+    is_changed
+}
+
+/// Before any other value, `<<` is an ordinary key.
+fn has_only_maps(value: &Value) -> bool {
+    let is_map = |it: &Value| matches!(it, Value::Mapping(_));
+    is_map(value) || matches!(value, Value::Sequence(items) if items.iter().all(is_map))
 }
 
 #[cfg(test)]
@@ -158,6 +209,15 @@ mod tests {
     }
 
     #[test]
+    fn a_merge_key_in_quotes_or_without_a_map_is_an_ordinary_key() {
+        let text = "a: &a {'<<': {x: <<}}\nb: [*a, '<<', {<<: {y: 1}}, *a]\nc: {<<: shift}";
+        let a = json!({ "<<": { "x": "<<" } });
+        let expected = json!({ "a": a, "b": [a, "<<", { "y": 1 }, a], "c": { "<<": "shift" } });
+        assert_eq!(parse(text), Ok(expected));
+        assert_eq!(parse(&a.to_string()), Ok(a));
+    }
+
+    #[test]
     fn an_error_in_a_merged_document_names_the_field_and_no_wrong_line() {
         let error = Yaml::parse::<BTreeMap<String, u32>>("# first\n<<: {shards: four}");
         let expected = "shards: invalid type: string \"four\", expected u32";
@@ -170,6 +230,7 @@ mod tests {
         assert_eq!(parse("v: 1.10").expect("text")["v"], "1.10");
         let long = parse("v: 123456789012345678901").expect("text");
         assert_eq!(long["v"], "123456789012345678901");
+        assert_eq!(parse("<<: {v: 5432}").expect("text")["v"], "5432");
         let error = parse("<<: {v: 1.10}").expect_err("a number");
         assert!(error.to_string().ends_with("put the value in quotes"));
     }

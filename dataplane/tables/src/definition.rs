@@ -97,6 +97,10 @@ impl Definition {
         elements(&self.create[kind])
     }
 
+    pub(crate) fn index_count(&self) -> usize {
+        self.indexes(GLOBAL_INDEXES).len() + self.indexes(LOCAL_INDEXES).len()
+    }
+
     /// The global indexes that leave out `item`, because it has their key with another type or empty. An index that is added
     /// later than the item may do so.
     pub(crate) fn violated_indexes(&self, item: &StoredItem) -> Vec<&str> {

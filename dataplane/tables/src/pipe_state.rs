@@ -107,7 +107,10 @@ fn written(input: WritePipeStateInput, values: &Values, sizes: &Sizes) -> Change
             "the entries of a request may have {ATOMIC_BYTES_MAX} bytes"
         ));
     }
-    if sizes.overfull(&changes, values, STATE_BYTES_MAX).is_some() {
+    if sizes
+        .overfull(&changes, values, |_| STATE_BYTES_MAX)
+        .is_some()
+    {
         return Err(format!(
             "the entries of all pipes may have {STATE_BYTES_MAX} bytes"
         ));

@@ -1,14 +1,23 @@
 //! The sizes of the tables and of the pipes' state, as stored. Every change passes [`Sizes::add`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_state::{Change, Values};
 use bytes::Bytes;
 
 use crate::stored_keys::{self, StoredKey};
+use crate::tables::SHORT_BYTES_MAX;
 
 /// The name under which the entries of all pipes count. No table can have it.
 const PIPES: &str = "";
+/// A table and its indexes together may be this many times as large as the table alone may be. Each index counts as a copy.
+pub(crate) const COPIES_MAX: usize = 4;
+
+/// The size limit of a table with this many indexes. `setting` is that of a table without any.
+pub(crate) fn table_bytes_max(setting: u64, indexes: usize) -> usize {
+    let alone = usize::try_from(setting).unwrap_or(usize::MAX);
+    alone.min(alone.saturating_mul(COPIES_MAX) / (indexes + 1))
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TableSize {
@@ -20,7 +29,11 @@ pub(crate) struct TableSize {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Sizes(BTreeMap<String, TableSize>);
+pub(crate) struct Sizes {
+    tables: BTreeMap<String, TableSize>,
+    /// The tables whose largest item has more than [`SHORT_BYTES_MAX`].
+    with_large_items: BTreeSet<String>,
+}
 
 impl Sizes {
     pub(crate) fn of(values: &Values) -> Self {
@@ -32,13 +45,11 @@ impl Sizes {
     }
 
     pub(crate) fn get(&self, table: &str) -> TableSize {
-        self.0.get(table).copied().unwrap_or_default()
+        self.tables.get(table).copied().unwrap_or_default()
     }
 
-    /// The largest item of any table.
-    pub(crate) fn item_bytes_max(&self) -> usize {
-        let tables = self.0.iter().filter(|(table, _)| *table != PIPES);
-        tables.map(|(_, it)| it.item_bytes_max).max().unwrap_or(0)
+    pub(crate) fn has_large_items(&self) -> bool {
+        !self.with_large_items.is_empty()
     }
 
     /// `values` are those before the changes.
@@ -48,20 +59,23 @@ impl Sizes {
         }
     }
 
-    /// A table that the changes would make larger, and larger than `bytes_max`.
+    /// A table that the changes would make larger, and larger than its `bytes_max`.
     pub(crate) fn overfull(
         &self,
         changes: &[Change],
         values: &Values,
-        bytes_max: usize,
+        bytes_max: impl Fn(&str) -> usize,
     ) -> Option<String> {
         let tables = changes.iter().filter_map(|change| table_of(&change.key));
         let sizes = tables.map(|table| (table.to_owned(), self.get(table)));
-        let mut after = Self(sizes.collect());
+        let mut after = Self {
+            tables: sizes.collect(),
+            ..Self::default()
+        };
         after.add(changes, values);
-        let mut sizes = after.0.into_iter();
+        let mut sizes = after.tables.into_iter();
         let overfull =
-            sizes.find(|(table, size)| size.bytes > bytes_max.max(self.get(table).bytes));
+            sizes.find(|(table, size)| size.bytes > bytes_max(table).max(self.get(table).bytes));
         overfull.map(|(table, _)| table)
     }
 
@@ -70,13 +84,16 @@ impl Sizes {
             return;
         };
         let bytes = |value: Option<&Bytes>| value.map_or(0, |value| key.len() + value.len());
-        let size = self.0.entry(table.to_owned()).or_default();
+        let size = self.tables.entry(table.to_owned()).or_default();
         size.bytes = (size.bytes + bytes(after)).saturating_sub(bytes(before));
         size.items =
             (size.items + usize::from(after.is_some())).saturating_sub(before.is_some().into());
         size.item_bytes_max = size.item_bytes_max.max(bytes(after));
         if size.items == 0 {
-            self.0.remove(table);
+            self.tables.remove(table);
+            self.with_large_items.remove(table);
+        } else if bytes(after) > SHORT_BYTES_MAX && table != PIPES {
+            self.with_large_items.insert(table.to_owned());
         }
     }
 }

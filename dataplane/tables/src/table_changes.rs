@@ -14,6 +14,7 @@ use crate::definition::{
 };
 use crate::error::{Refusal, parse, to_json};
 use crate::item_key::ItemKey;
+use crate::sizes::{COPIES_MAX, table_bytes_max};
 use crate::tables::{Changed, RestoreTables, Tables};
 use crate::{item, stored_keys, throughput};
 
@@ -142,6 +143,14 @@ impl Tables {
         {
             let message = format!("A table may have {GLOBAL_INDEXES_MAX} global secondary indexes");
             return Err(Refusal::new("LimitExceededException", &message));
+        }
+        if let Some(definition) = existing {
+            let indexes = definition.index_count() + added.len();
+            if self.sizes.get(table).bytes > table_bytes_max(self.settings.table_bytes_max, indexes)
+                && indexes >= COPIES_MAX
+            {
+                return Err(self.too_large(table, indexes));
+            }
         }
         let indexes = elements(&before[GLOBAL_INDEXES]).chain(elements(&before[LOCAL_INDEXES]));
         let mut names: Vec<_> = indexes.chain(added).map(index_name).collect();

@@ -31,7 +31,7 @@ use crate::tokens::Tokens;
 use crate::{pipe_state, positions};
 
 /// A larger request moves to a blocking thread.
-const SHORT_BYTES_MAX: usize = 16 << 10;
+pub(crate) const SHORT_BYTES_MAX: usize = 16 << 10;
 /// The library needs stack for each operator of an expression. A request with more gets a thread of its own.
 const OPERATORS_ON_ANY_STACK: usize = 32;
 /// Enough for the 1,024 operators that fit into an expression, also without optimisation. Only the used part takes memory.
@@ -104,7 +104,7 @@ impl StateMachine for Tables {
     }
 
     fn has_large_values(&self) -> bool {
-        self.sizes.item_bytes_max() > SHORT_BYTES_MAX
+        self.sizes.has_large_items()
     }
 
     fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change> {

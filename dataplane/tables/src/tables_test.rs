@@ -91,6 +91,50 @@ fn a_new_index_leaves_out_items_that_violate_its_key() {
 }
 
 #[test]
+fn more_than_three_indexes_lower_the_size_limit() {
+    let mut state = jobs(10 << 10);
+    let item = |bytes| put("a", &json!({ "worker": { "S": "w" }, "data": text(bytes) }));
+    for name in ["one", "two", "three"] {
+        state.ok("UpdateTable", &add_index(name));
+    }
+    state.ok("PutItem", &item(9 << 10));
+    let error = "limited to 8 KiB with 4 indexes";
+    state.rejects("UpdateTable", &add_index("four"), error);
+    state.ok("PutItem", &item(7 << 10));
+    state.ok("UpdateTable", &add_index("four"));
+    state.rejects("PutItem", &item(9 << 10), error);
+    state.restarted().rejects("PutItem", &item(9 << 10), error);
+}
+
+#[test]
+fn an_overweight_item_of_an_earlier_release_can_be_updated() {
+    // 8,400 values in 30 lists weigh 252,000.
+    let flags = json!({ "L": vec![json!({ "BOOL": true }); 8400] });
+    let heavy = (1..30).fold(flags, |inner, _| json!({ "L": [inner] }));
+    let item = put("a", &json!({ "heavy": heavy }));
+    let mut state = jobs(1 << 20);
+    state.rejects("PutItem", &item, "250000 values");
+    let empty = state.values.clone();
+    state.ok("PutItem", &put("a", &json!({})));
+    let stored = state.values.keys().find(|it| !empty.contains_key(*it));
+    let stored = stored.expect("the item").clone();
+    state
+        .values
+        .insert(stored.clone(), item["Item"].to_string().into());
+
+    let mut state = state.restarted();
+    state.ok(
+        "UpdateItem",
+        &using(update("a", "SET worker = :v"), &text(3)),
+    );
+    let updated: Value = serde_json::from_slice(&state.values[&stored]).expect("JSON");
+    assert_eq!(
+        updated,
+        with(item["Item"].clone(), &json!({ "worker": text(3) }))
+    );
+}
+
+#[test]
 fn expired_items_make_room() {
     let mut state = jobs(1000);
     let expiry = json!({ "TimeToLiveSpecification": { "AttributeName": "ends", "Enabled": true } });

@@ -1,5 +1,7 @@
 //! Operations that write items, and their time to live.
 
+use std::collections::HashMap;
+
 use anabranch_domain::Timestamp;
 use anabranch_state::{ATOMIC_BYTES_MAX, Change, Values};
 use anabranch_wire::dynamodb::TableOperation;
@@ -17,6 +19,7 @@ use crate::database::run;
 use crate::error::{Refusal, parse, to_json};
 use crate::item::{self, Attribute, StoredItem};
 use crate::item_key::ItemKey;
+use crate::sizes::{COPIES_MAX, table_bytes_max};
 use crate::stored_keys;
 use crate::tables::{Changed, Tables};
 use crate::tokens::Attempt;
@@ -39,15 +42,20 @@ impl Tables {
         now: Timestamp,
     ) -> Changed {
         let storage = &self.database.storage;
+        let check_condition =
+            |expression: &Option<String>, names: &Option<HashMap<_, _>>, key: Option<&ItemKey>| {
+                let condition = Condition::new(expression.as_deref(), names.as_ref());
+                check_reads(reads(&condition, key, values)?)
+            };
         match operation {
             TableOperation::PutItem => {
                 let request: put_item::PutItemRequest = parse(body)?;
                 let key = self.key(&request.table_name, &request.item);
-                let condition = Condition::new(
-                    request.condition_expression.as_deref(),
-                    request.expression_attribute_names.as_ref(),
-                );
-                check_reads(reads(&condition, key.as_ref(), values)?)?;
+                check_condition(
+                    &request.condition_expression,
+                    &request.expression_attribute_names,
+                    key.as_ref(),
+                )?;
                 self.store(
                     &run(put_item::execute(storage, request))?,
                     vec![key],
@@ -57,11 +65,11 @@ impl Tables {
             TableOperation::UpdateItem => {
                 let request: update_item::UpdateItemRequest = parse(body)?;
                 let key = self.key(&request.table_name, &request.key);
-                let condition = Condition::new(
-                    request.condition_expression.as_deref(),
-                    request.expression_attribute_names.as_ref(),
-                );
-                check_reads(reads(&condition, key.as_ref(), values)?)?;
+                check_condition(
+                    &request.condition_expression,
+                    &request.expression_attribute_names,
+                    key.as_ref(),
+                )?;
                 check_update(&request, &stored_item(key.as_ref(), values)?)?;
                 self.store(
                     &run(update_item::execute(storage, request))?,
@@ -72,11 +80,11 @@ impl Tables {
             TableOperation::DeleteItem => {
                 let request: delete_item::DeleteItemRequest = parse(body)?;
                 let key = self.key(&request.table_name, &request.key);
-                let condition = Condition::new(
-                    request.condition_expression.as_deref(),
-                    request.expression_attribute_names.as_ref(),
-                );
-                check_reads(reads(&condition, key.as_ref(), values)?)?;
+                check_condition(
+                    &request.condition_expression,
+                    &request.expression_attribute_names,
+                    key.as_ref(),
+                )?;
                 self.store(
                     &run(delete_item::execute(storage, request))?,
                     vec![key],
@@ -275,16 +283,26 @@ impl Tables {
             })?;
             changes.push(change);
         }
-        let limit = usize::try_from(self.settings.table_bytes_max).unwrap_or(usize::MAX);
-        if let Some(table) = self.sizes.overfull(&changes, values, limit) {
-            let message = format!(
-                "Table {table} is limited to {} MiB. Anabranch keeps leases and other small state of stream applications. \
-                 Store application data in a DynamoDB table: set AWS_ENDPOINT_URL_DYNAMODB for that client.",
-                limit >> 20
-            );
-            return Err(Refusal::new("LimitExceededException", &message));
+        let indexes = |table: &str| self.definitions[table].index_count();
+        let limit = |table: &str| table_bytes_max(self.settings.table_bytes_max, indexes(table));
+        match self.sizes.overfull(&changes, values, limit) {
+            Some(table) => Err(self.too_large(&table, indexes(&table))),
+            None => Ok(changes),
         }
-        Ok(changes)
+    }
+
+    pub(crate) fn too_large(&self, table: &str, indexes: usize) -> Refusal {
+        let bytes = table_bytes_max(self.settings.table_bytes_max, indexes);
+        let limit = if indexes < COPIES_MAX {
+            format!("{} MiB", bytes >> 20)
+        } else {
+            format!("{} KiB with {indexes} indexes", bytes >> 10)
+        };
+        let message = format!(
+            "Table {table} is limited to {limit}. Anabranch keeps leases and other small state of stream applications. \
+             Store application data in a DynamoDB table: set AWS_ENDPOINT_URL_DYNAMODB for that client."
+        );
+        Refusal::new("LimitExceededException", &message)
     }
 
     /// The stored form of an item as it is now in the database.

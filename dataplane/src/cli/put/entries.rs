@@ -8,7 +8,7 @@ use anabranch_wire::Blob;
 use anabranch_wire::shapes::PutRecordsRequestEntry;
 
 use super::PutArgs;
-use super::lines::BYTE_ORDER_MARK;
+use super::lines::{BYTE_ORDER_MARK, has_utf16_mark};
 
 /// The largest record that any stream accepts.
 const DATA_BYTES_MAX: usize = RECORD_SIZE_KIB_MAX as usize * 1024;
@@ -33,6 +33,7 @@ pub(super) enum Warning {
     NoKey,
     QuotedKey,
     ByteOrderMark,
+    Utf16,
     ZeroByte,
     CarriageReturn,
 }
@@ -46,6 +47,9 @@ impl Warning {
                 "the key starts with a quotation mark, which is kept: put does not parse CSV"
             }
             Self::ByteOrderMark => "a byte order mark within the input is written as it is",
+            Self::Utf16 => {
+                "the input starts like UTF-16, and is written as it is; convert text with iconv"
+            }
             Self::ZeroByte => {
                 "a zero byte is written as it is; if the input is UTF-16, convert it with iconv"
             }
@@ -99,7 +103,9 @@ impl<'a> Entries<'a> {
             self.warn(Warning::ByteOrderMark);
         }
         // The first line shows how a file was saved. In later ones, these bytes are data.
-        if number == 1 && line.contains(&0) {
+        if number == 1 && has_utf16_mark(&line) {
+            self.warn(Warning::Utf16);
+        } else if number == 1 && line.contains(&0) {
             self.warn(Warning::ZeroByte);
         } else if number == 1 && line.contains(&b'\r') {
             self.warn(Warning::CarriageReturn);

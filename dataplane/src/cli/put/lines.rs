@@ -8,6 +8,10 @@ use super::entries::INPUT_BYTES_MAX;
 
 pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
+pub(super) fn has_utf16_mark(line: &[u8]) -> bool {
+    matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+}
+
 pub(super) struct Lines<R> {
     input: R,
     /// The part of the next line that has been read.
@@ -29,21 +33,21 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
     ///
     /// Cancellation-safe: the next call continues the line.
     pub(super) async fn next(&mut self) -> io::Result<Option<(Vec<u8>, usize)>> {
-        let room = (INPUT_BYTES_MAX + 1).saturating_sub(self.partial.len());
-        let mut limited = (&mut self.input).take(room as u64);
-        limited.read_until(b'\n', &mut self.partial).await?;
+        if !self.partial.ends_with(b"\n") {
+            let room = (INPUT_BYTES_MAX + 1).saturating_sub(self.partial.len());
+            let mut limited = (&mut self.input).take(room as u64);
+            limited.read_until(b'\n', &mut self.partial).await?;
+        }
+        if self.is_at_start && self.splits_utf16().await? {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the input is UTF-16: convert it with `iconv -f UTF-16 -t UTF-8`, or write it as one record with --whole",
+            ));
+        }
         let mut line = std::mem::take(&mut self.partial);
         let length = line.len();
-        if std::mem::take(&mut self.is_at_start) {
-            if matches!(line[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "the input is UTF-16: convert it with `iconv -f UTF-16 -t UTF-8`, or write it as one record with --whole",
-                ));
-            }
-            if line.starts_with(BYTE_ORDER_MARK) {
-                line.drain(..BYTE_ORDER_MARK.len());
-            }
+        if std::mem::take(&mut self.is_at_start) && line.starts_with(BYTE_ORDER_MARK) {
+            line.drain(..BYTE_ORDER_MARK.len());
         }
         if line.is_empty() {
             return Ok(None);
@@ -52,6 +56,15 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
             line.pop_if(|last| *last == b'\r');
         }
         Ok(Some((line, length)))
+    }
+
+    /// Whether the first line ends within a character of UTF-16. Binary data can start with the same mark, so this also takes a
+    /// zero byte, such as the other half of the line feed.
+    async fn splits_utf16(&mut self) -> io::Result<bool> {
+        let line = &self.partial;
+        Ok(has_utf16_mark(line)
+            && line.ends_with(b"\n")
+            && (line.contains(&0) || self.input.fill_buf().await?.starts_with(&[0])))
     }
 }
 
@@ -99,8 +112,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn utf_16_is_rejected() {
-        for input in [b"\xff\xfea\0\n\0", b"\xfe\xff\0a\0\n"] {
+    async fn utf_16_is_rejected_if_it_would_be_split() {
+        let binary = all(b"\xff\xfe\x01\nb\n").await.expect("no text");
+        assert_eq!(binary, [&b"\xff\xfe\x01"[..], b"b"]);
+        assert_eq!(all(b"\xff\xfea\0").await.expect("a line"), [b"\xff\xfea\0"]);
+        for input in [
+            b"\xff\xfea\0\n\0",
+            b"\xfe\xff\0a\0\n",
+            b"\xff\xfe\x34\x6c\n\0",
+        ] {
             let error = all(input).await.expect_err("UTF-16");
             assert!(error.to_string().contains("UTF-16"));
         }

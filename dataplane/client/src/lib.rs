@@ -94,7 +94,7 @@ pub use kinesis::{KeyOrder, Kinesis, Operation};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
 pub use stream_reader::{
-    ReadOptions, ShardEvent, ShardReader, StreamEvent, StreamReader, select_shards,
+    ReadOptions, ShardEvent, ShardReader, StreamEvent, StreamReader, StreamStart, select_shards,
 };
 pub use streams::{STATUS_POLL_INTERVAL, list_shards, stream_summary, wait_until_active};
 pub use subscription::{Subscription, SubscriptionEnd};

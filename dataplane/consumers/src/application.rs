@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::sequence_number::ClientSequenceNumber;
-use anabranch_domain::{ShardId, Timestamp};
+use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 
 use crate::lease::{Checkpoint, Lease, ListedLease};
 
@@ -180,6 +180,12 @@ impl Application<'_> {
             }
         }
         passed
+    }
+
+    /// The sequence number at which a pipe starts, if it starts at one.
+    pub(crate) fn start_number(&self) -> Option<SequenceNumber> {
+        let given = self.pipe_start?.parse::<ClientSequenceNumber>();
+        given.ok()?.number()
     }
 
     /// The position in a shard without a checkpoint. Only a pipe stores where it starts.

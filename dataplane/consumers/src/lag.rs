@@ -159,7 +159,22 @@ async fn shard_lags(
     shards: &dyn ShardClient,
     now: Timestamp,
 ) -> Vec<ShardLag> {
-    let positions = application.positions(stream).into_iter();
+    let mut positions = application.positions(stream);
+    let has_time = positions
+        .values()
+        .any(|(_, next)| matches!(next, Next::Time(_)));
+    if let Some(number) = application.start_number().filter(|_| has_time) {
+        let arrival = arrival_of(number, stream, shards).await;
+        for (_, next) in positions.values_mut() {
+            if let Next::Time(time) = *next {
+                *next = match &arrival {
+                    Ok(arrival) => Next::Time(arrival.map_or(time, |it| it.min(time))),
+                    Err(_) => Next::Unknown,
+                };
+            }
+        }
+    }
+    let positions = positions.into_iter();
     let unfinished = positions.filter(|(_, (_, next))| *next != Next::Finished);
     let measured = unfinished.map(|(id, (shard, next))| {
         let shard_lag = async move {
@@ -176,6 +191,19 @@ async fn shard_lags(
     });
     let measured: Vec<_> = measured.collect();
     stream::iter(measured).buffered(CONCURRENCY).collect().await
+}
+
+/// When the first record at `number` arrived. Just after a reshard, the time in the number is later.
+async fn arrival_of(
+    number: SequenceNumber,
+    stream: &Stream,
+    shards: &dyn ShardClient,
+) -> Result<Option<Timestamp>, ReadError> {
+    let Some(shard) = stream.shards.get(&number.shard()) else {
+        return Ok(None);
+    };
+    let unread = shards.unread(stream, shard, number.ordinal()).await?;
+    Ok(unread.oldest_arrival)
 }
 
 async fn lag(

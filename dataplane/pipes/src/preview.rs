@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{
-    Position, ReadOptions, ShardEvent, ShardReader, list_shards, select_shards, stream_summary,
+    Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards, select_shards,
+    stream_summary,
 };
 use anabranch_wire::shapes::Record;
 use tokio::sync::mpsc;
@@ -77,10 +78,12 @@ pub async fn preview(
     let known = list_shards(kinesis, &pipe.stream).await;
     let known = known.map_err(|error| error.to_string())?;
     let mut left = count;
-    for shard in select_shards(&start, &known) {
+    let start = StreamStart::new(&pipe.stream, start);
+    for shard in select_shards(start.position(), &known) {
+        let from = start.in_shard(kinesis, &shard.shard_id).await;
         let options = ReadOptions {
             stream: pipe.stream.clone(),
-            from: start.in_shard(&shard.shard_id),
+            from: from.map_err(|error| error.to_string())?,
             follow: false,
             poll_interval: Duration::ZERO,
             consumer_arn: None,

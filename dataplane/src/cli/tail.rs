@@ -19,7 +19,7 @@ use crate::cli::record::RecordStyle;
 ///
 /// Reads all shards and follows splits and merges. A shard is read after its parent shards, so the records of one
 /// partition key stay in order. Runs until ^C, until --count records are printed, or with --no-follow until the newest
-/// record.
+/// record. Without --no-follow, it waits up to four minutes for a server that restarts.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(super) struct TailArgs {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anabranch_wire::Action;
 use anabranch_wire::shapes::SubscribeToShardInput;
 
+use super::retry::retrying;
 use super::{Event, ReaderContext};
 use crate::{CallError, Position, Subscription, SubscriptionEnd};
 
@@ -99,7 +100,7 @@ async fn subscribe(
     };
     let mut attempts = 0;
     loop {
-        match context.kinesis.subscribe(&input).await {
+        match retrying(context.patience, || context.kinesis.subscribe(&input)).await {
             Err(error) if attempts < RETRIES_MAX && is_blocked(&error) => {
                 attempts += 1;
                 tokio::time::sleep(SUBSCRIBE_BACKOFF).await;

@@ -8,16 +8,18 @@
 
 mod fan_out;
 mod polling;
+mod retry;
 mod shard;
+mod start;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use anabranch_wire::Timestamp;
 use anabranch_wire::shapes::{ChildShard, Record, Shard};
 pub use shard::{ShardEvent, ShardReader};
-use tokio::sync::{OnceCell, mpsc};
+pub use start::StreamStart;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::lineage::ReadOrder;
@@ -40,10 +42,12 @@ pub struct ReadOptions {
 }
 
 /// Reads all records of a stream, through splits and merges. A shard is read after its parent shards, so the records of
-/// one partition key stay in order. Dropping the reader stops it.
+/// one partition key stay in order. A reader that follows waits up to four minutes for an unavailable server. Dropping the
+/// reader stops it.
 #[derive(Debug)]
 pub struct StreamReader {
     context: Arc<ReaderContext>,
+    start: Arc<StreamStart>,
     order: ReadOrder,
     events: mpsc::Receiver<Event>,
     tasks: JoinSet<()>,
@@ -83,7 +87,8 @@ struct ReaderContext {
     kinesis: Arc<Kinesis>,
     options: ReadOptions,
     events: mpsc::Sender<Event>,
-    first_arrival: OnceCell<Option<Timestamp>>,
+    /// How long calls are repeated while the server is unavailable.
+    patience: Duration,
 }
 
 impl StreamReader {
@@ -93,12 +98,18 @@ impl StreamReader {
         options.from = options.from.resolve(SystemTime::now());
         let from = options.from.clone();
         let (sender, events) = mpsc::channel(CHANNEL_CAPACITY);
+        let patience = if options.follow {
+            retry::OUTAGE_MAX
+        } else {
+            Duration::ZERO
+        };
         let mut reader = Self {
+            start: Arc::new(StreamStart::new(&options.stream, from.clone())),
             context: Arc::new(ReaderContext {
                 kinesis,
                 options,
                 events: sender,
-                first_arrival: OnceCell::new(),
+                patience,
             }),
             order: ReadOrder::default(),
             events,
@@ -106,8 +117,7 @@ impl StreamReader {
             active: 0,
         };
         for shard in reader.order.start(&select_shards(&from, shards)) {
-            let position = from.in_shard(&shard);
-            reader.start_shard(shard, position);
+            reader.start_shard(shard, None);
         }
         reader
     }
@@ -131,8 +141,8 @@ impl StreamReader {
                     let next = self.order.finish(&shard, &children);
                     // A child shard has only newer records than its parents. But the start time may be later still.
                     let position = match &self.context.options.from {
-                        time @ Position::Time(_) => time.clone(),
-                        _ => Position::TrimHorizon,
+                        Position::Time(_) => None,
+                        _ => Some(Position::TrimHorizon),
                     };
                     for child in &next {
                         self.start_shard(child.clone(), position.clone());
@@ -149,37 +159,36 @@ impl StreamReader {
         Ok(None)
     }
 
-    fn start_shard(&mut self, shard: String, position: Position) {
+    /// Without a `position`, the shard is read from the start of the reader.
+    fn start_shard(&mut self, shard: String, position: Option<Position>) {
         self.active += 1;
-        let context = Arc::clone(&self.context);
-        self.tasks
-            .spawn(async move { context.read(&shard, position).await });
+        let (context, start) = (Arc::clone(&self.context), Arc::clone(&self.start));
+        self.tasks.spawn(async move {
+            let find = || start.in_shard(&context.kinesis, &shard);
+            let position = match position {
+                Some(position) => Ok(position),
+                None => retry::retrying(context.patience, find).await,
+            };
+            match position {
+                Ok(position) => context.read(&shard, position).await,
+                Err(error) => {
+                    context.send(Event::Failed(error)).await;
+                }
+            }
+        });
     }
 }
 
 impl ReaderContext {
     /// Reads a shard until its end, or until the reader is dropped.
     async fn read(&self, shard: &str, position: Position) {
-        let read = async {
-            let position = self.corrected(position).await?;
-            match &self.options.consumer_arn {
-                Some(consumer) => fan_out::read(self, consumer, shard, position).await,
-                None => polling::read(self, shard, position).await,
-            }
+        let result = match &self.options.consumer_arn {
+            Some(consumer) => fan_out::read(self, consumer, shard, position).await,
+            None => polling::read(self, shard, position).await,
         };
-        if let Err(error) = read.await {
+        if let Err(error) = result {
             self.send(Event::Failed(error)).await;
         }
-    }
-
-    /// Corrects a time that was taken from a sequence number. Just after a reshard, that is later than its record's arrival.
-    async fn corrected(&self, position: Position) -> Result<Position, CallError> {
-        let Position::Time(time) = position else {
-            return Ok(position);
-        };
-        let find = || polling::first_arrival(self);
-        let arrival = *self.first_arrival.get_or_try_init(find).await?;
-        Ok(Position::Time(arrival.map_or(time, |it| it.min(time))))
     }
 
     /// Returns false if the reader was dropped.

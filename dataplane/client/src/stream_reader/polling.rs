@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use anabranch_wire::Action;
 use anabranch_wire::shapes::{
     ChildShard, GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput,
 };
-use anabranch_wire::{Action, Timestamp};
 
+use super::retry::retrying;
 use super::{Event, ReaderContext};
-use crate::{CallError, Position, list_shards};
+use crate::{CallError, Kinesis, Position, list_shards};
 
 /// The pause after the service throttled a read.
 const THROTTLED_BACKOFF: Duration = Duration::from_secs(1);
@@ -19,18 +20,18 @@ pub(super) async fn read(
     shard: &str,
     mut position: Position,
 ) -> Result<(), CallError> {
-    let mut iterator = iterator_at(context, shard, &position).await?;
+    let mut iterator = new_iterator(context, shard, &position).await?;
     loop {
         let input = GetRecordsInput {
             shard_iterator: iterator.clone(),
             ..GetRecordsInput::default()
         };
-        let output: GetRecordsOutput = match context.kinesis.call(Action::GetRecords, &input).await
-        {
+        let call = || context.kinesis.call(Action::GetRecords, &input);
+        let output: GetRecordsOutput = match retrying(context.patience, call).await {
             Ok(output) => output,
             // The process was suspended, or its caller blocked, for more than five minutes.
             Err(error) if error.kind() == Some("ExpiredIteratorException") => {
-                iterator = iterator_at(context, shard, &position).await?;
+                iterator = new_iterator(context, shard, &position).await?;
                 continue;
             }
             Err(error) if error.is_throttling() => {
@@ -79,35 +80,23 @@ pub(super) async fn read(
     }
 }
 
-/// The arrival time of the first record at the reader's start, if that is a sequence number.
-pub(super) async fn first_arrival(context: &ReaderContext) -> Result<Option<Timestamp>, CallError> {
-    let from = &context.options.from;
-    let Some(shard) = from.shard() else {
-        return Ok(None);
-    };
-    let from = match from {
-        Position::After(number) => Position::At(number.clone()),
-        other => other.clone(),
-    };
-    let input = GetRecordsInput {
-        shard_iterator: iterator_at(context, &shard, &from).await?,
-        limit: Some(1),
-        ..GetRecordsInput::default()
-    };
-    let output: GetRecordsOutput = context.kinesis.call(Action::GetRecords, &input).await?;
-    Ok((output.records.first()).and_then(|it| it.approximate_arrival_timestamp))
-}
-
-async fn iterator_at(
+async fn new_iterator(
     context: &ReaderContext,
     shard: &str,
     position: &Position,
 ) -> Result<String, CallError> {
-    let input = position.shard_iterator_input(&context.options.stream, shard);
-    let output: GetShardIteratorOutput = context
-        .kinesis
-        .call(Action::GetShardIterator, &input)
-        .await?;
+    let call = || iterator_at(&context.kinesis, &context.options.stream, shard, position);
+    retrying(context.patience, call).await
+}
+
+pub(super) async fn iterator_at(
+    kinesis: &Kinesis,
+    stream: &str,
+    shard: &str,
+    position: &Position,
+) -> Result<String, CallError> {
+    let input = position.shard_iterator_input(stream, shard);
+    let output: GetShardIteratorOutput = kinesis.call(Action::GetShardIterator, &input).await?;
     output.shard_iterator.ok_or_else(|| CallError::Unreadable {
         action: Action::GetShardIterator.name(),
         reason: "the shard iterator is missing".to_owned(),

@@ -1,9 +1,10 @@
 //! Reads one shard, with its own backpressure.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_wire::shapes::{ChildShard, Record};
-use tokio::sync::{OnceCell, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::{Event, ReadOptions, ReaderContext};
@@ -37,7 +38,8 @@ impl ShardReader {
         let (sender, events) = mpsc::channel(READ_AHEAD);
         let position = options.from.clone();
         let context = ReaderContext {
-            first_arrival: OnceCell::new(),
+            // The caller reports an unavailable server, and starts again.
+            patience: Duration::ZERO,
             kinesis,
             options,
             events: sender,

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anabranch_client::{
-    CallError, Position, ReadOptions, ReadOrder, ShardReader, list_shards, select_shards,
-    stream_summary,
+    CallError, Position, ReadOptions, ReadOrder, ShardReader, StreamStart, list_shards,
+    select_shards, stream_summary,
 };
 use anabranch_consumers::Lease as ShardPosition;
 use anabranch_crds::{DesiredPipe, pipe};
@@ -90,7 +90,7 @@ impl From<WriteError> for Stop {
 struct Shards {
     source: Arc<Source>,
     builder: PositionBuilder,
-    start: Position,
+    start: StreamStart,
     order: ReadOrder,
     positions: BTreeMap<String, ShardPosition>,
     /// Shards whose position has changed since it was stored.
@@ -142,7 +142,9 @@ impl PipeTask {
         let mut shards = self.shards(&summary).await?;
         let (positions, mut processed) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
-        let ready = shards.order.start(&select_shards(&shards.start, &known));
+        let ready = shards
+            .order
+            .start(&select_shards(shards.start.position(), &known));
         let mut ready = shards.skip_finished(ready, &known);
         let destination = self.destination(&shards, &ready).await?;
         shards.has_file_writer = matches!(destination, Destination::Files { .. });
@@ -223,11 +225,12 @@ impl PipeTask {
             // Those of a deleted stream with the same name mean nothing here.
             (stream == builder.stream).then(|| (shard.to_owned(), position.clone()))
         });
+        let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
         Ok(Shards {
             positions: by_shard.collect(),
             source: Arc::new(source),
             builder,
-            start: parse_start(&self.lease.start).map_err(Stop::Problem)?,
+            start: StreamStart::new(&self.pipe().stream, start),
             order: ReadOrder::default(),
             changed: BTreeSet::new(),
             has_file_writer: false,
@@ -254,7 +257,12 @@ impl PipeTask {
         // Both have the same number of digits. The target knows better what it has, except for records that were given up.
         let position = match written.max(stored) {
             Some(number) => Position::After(number),
-            None => shards.start.in_shard(shard),
+            None => {
+                shards
+                    .start
+                    .in_shard(&self.environment.kinesis, shard)
+                    .await?
+            }
         };
         let options = ReadOptions {
             stream: self.pipe().stream.clone(),
@@ -433,7 +441,7 @@ impl Shards {
 
     /// Notes that these shards have not been processed yet, unless they have.
     fn set_starts(&mut self, ready: &[String]) {
-        let start = match self.start {
+        let start = match self.start.position() {
             Position::TrimHorizon => TRIM_HORIZON,
             _ => AT_TIMESTAMP,
         };

@@ -13,4 +13,5 @@ mod closed_store;
 pub mod cluster;
 mod pipes;
 mod preflight;
+mod restore;
 pub mod standalone;

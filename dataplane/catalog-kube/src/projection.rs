@@ -137,6 +137,7 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
         },
         next_shard: ShardId::new(next_shard)
             .map_err(|_| invalid("all shard indexes are used".to_owned()))?,
+        lost_shards: Vec::new(),
         next_reshard: ReshardId::new(next_reshard.unwrap_or(0).max(status.next_reshard)),
         epoch: shards.epoch.max(status.epoch),
         shard_count_updates: uses(&status.recent_uses.shard_count_updates),

@@ -89,6 +89,20 @@ pub enum ReadError {
     /// The shard's pod did not respond, or could not read the records.
     #[error("{0}")]
     Unavailable(String),
+    /// The shard's pod has found that stored bytes are corrupt.
+    #[error("{0}")]
+    Damaged(String),
+}
+
+impl ReadError {
+    /// Whether stored data is damaged, so that a retry fails too.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Log(error) => error.is_damage(),
+            Self::Damaged(_) => true,
+            Self::Throttled | Self::Gone | Self::Unavailable(_) => false,
+        }
+    }
 }
 
 impl From<LogError> for ReadError {

@@ -36,7 +36,7 @@ pub(super) struct CheckArgs {
 
 /// What is in a data directory.
 #[derive(Default)]
-struct Report {
+pub(super) struct Report {
     log_entries: u64,
     log_bytes: u64,
     /// Values that are not log entries.
@@ -57,38 +57,50 @@ pub(super) fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
     }
     let report = check(&args.directory).with_context(|| context("check"));
     let report = report.map_err(Failure::Other)?;
-    let findings = report.findings.iter().map(|finding| &finding.text);
-    match args.output.output {
-        Output::Json => print_json(&json!({
-            "logEntries": report.log_entries,
-            "logBytes": report.log_bytes,
-            "otherValues": report.other_values,
-            "damaged": report.damaged,
-            "findings": findings.collect::<Vec<_>>(),
-            "repairs": repairs,
-        }))?,
-        Output::Text => {
-            for line in repairs.iter().chain(&report.damaged).chain(findings) {
-                print_line(line)?;
+    report.print(args.output.output, &repairs)
+}
+
+impl Report {
+    pub(super) fn print(&self, output: Output, repairs: &[String]) -> Result<Outcome, Failure> {
+        let findings = self.findings.iter().map(|finding| &finding.text);
+        match output {
+            Output::Json => print_json(&json!({
+                "logEntries": self.log_entries,
+                "logBytes": self.log_bytes,
+                "otherValues": self.other_values,
+                "damaged": self.damaged,
+                "findings": findings.collect::<Vec<_>>(),
+                "repairs": repairs,
+            }))?,
+            Output::Text => {
+                for line in repairs.iter().chain(&self.damaged).chain(findings) {
+                    print_line(line)?;
+                }
+                print_line(&format!(
+                    "{} log entries with {} bytes are whole, {} are damaged",
+                    group_digits(self.log_entries),
+                    group_digits(self.log_bytes),
+                    group_digits(self.damaged.len() as u64),
+                ))?;
             }
-            print_line(&format!(
-                "{} log entries with {} bytes are whole, {} are damaged",
-                group_digits(report.log_entries),
-                group_digits(report.log_bytes),
-                group_digits(report.damaged.len() as u64),
-            ))?;
         }
+        let has_damage = !self.damaged.is_empty() || self.findings.iter().any(|it| it.is_damage);
+        Ok(if has_damage {
+            Outcome::Partly
+        } else {
+            Outcome::Done
+        })
     }
-    let has_damage = !report.damaged.is_empty() || report.findings.iter().any(|it| it.is_damage);
-    Ok(if has_damage {
-        Outcome::Partly
-    } else {
-        Outcome::Done
-    })
 }
 
 fn check(directory: &Path) -> anyhow::Result<Report> {
-    let mut inspection = Inspection::read_only(directory, &RocksOptions::default())?;
+    inspect(&mut Inspection::read_only(
+        directory,
+        &RocksOptions::default(),
+    )?)
+}
+
+pub(super) fn inspect(inspection: &mut Inspection) -> anyhow::Result<Report> {
     let (catalog, other_values) = inspection.catalog()?;
     let names = ShardNames::read(&(catalog as Arc<dyn Store>));
     let mut report = Report {

@@ -25,6 +25,7 @@ mod put;
 mod record;
 mod records;
 mod reshard;
+mod restore;
 mod server_units;
 mod shard_pod;
 mod shards;
@@ -92,6 +93,7 @@ enum Command {
     Reshard(reshard::ReshardArgs),
     Bench(bench::BenchArgs),
     Check(check::CheckArgs),
+    Restore(restore::RestoreArgs),
     Completions(completions::CompletionsArgs),
 }
 
@@ -139,6 +141,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Completions(args) => completions::run(&args),
         Command::Bench(args) => Err(bench::run(&args)),
         Command::Check(args) => check::run(&args),
+        Command::Restore(args) => restore::run(&args),
         Command::Status(args) => block_on(status::run(args)),
         Command::Put(args) => block_on(put::run(args)),
         Command::Tail(args) => block_on(tail::run(args)),

@@ -10,6 +10,8 @@ mod migrating;
 #[cfg(test)]
 mod model_test;
 pub(crate) mod options;
+#[cfg(test)]
+mod position_test;
 pub(crate) mod retention;
 pub(crate) mod scrubbing;
 pub(crate) mod series_gc;
@@ -24,6 +26,8 @@ use anyhow::Context;
 pub use options::StandaloneOptions;
 pub use retention::trim_periodically;
 use tracing::{info, warn};
+
+use crate::restore::{self, Marker};
 
 /// Runs a standalone server until SIGTERM or ^C.
 pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
@@ -53,8 +57,14 @@ async fn start(
     // Before the store is opened: a migration cannot be undone.
     let manifests = options.manifests.as_deref().map(Manifests::read);
     let manifests = manifests.transpose().context("read the manifests")?;
+    Marker::read(&options.data_dir)?;
     let components = assemble::assemble(options, manifests.as_ref()).await;
     let components = components.context("start")?;
+    // Read again, now that the directory is locked.
+    if let Some(marker) = Marker::read(&options.data_dir)? {
+        let completed = restore::complete(marker, &options.data_dir, &components).await;
+        completed.context("complete the restore")?;
+    }
     let server = serve::RunningServer::start(options, &components).await?;
     if let Some(manifests) = &manifests {
         apply_manifests(manifests, &components).await?;
@@ -82,6 +92,9 @@ async fn apply_manifests(
     }
     for path in &found.skipped_files {
         warn!(path = %path.display(), "manifest skipped: not a .yaml, .yml or .json file");
+    }
+    for error in &found.invalid {
+        warn!(%error, "manifest skipped");
     }
     let applier = manifests::Applier {
         catalog: &*components.services.catalog,

@@ -24,6 +24,9 @@ use crate::segments::files::has_segments;
 /// The format that this release writes. It migrates all earlier ones.
 pub const FORMAT: u32 = 2;
 
+/// The content of `FORMAT` while a backup is copied into the directory. Every release refuses it.
+pub const FORMAT_OF_PARTIAL_COPY: &str = "anabranch data being restored\n";
+
 const MAGIC: &str = "anabranch data ";
 
 pub(crate) const ROCKS: &str = "rocks";
@@ -270,6 +273,11 @@ pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, S
         }
         Err(error) => return Err(io_error("read FORMAT", &error)),
     };
+    if text == FORMAT_OF_PARTIAL_COPY {
+        return Err(invalid(
+            "`anabranch restore` has not finished: if it was interrupted, empty the directory and run it again",
+        ));
+    }
     let mut lines = text.lines();
     let text = lines.next().and_then(|line| line.strip_prefix(MAGIC));
     let text = text.unwrap_or_default();

@@ -31,7 +31,7 @@ mod tuning;
 mod view;
 
 pub use commit_thread::ASYNC_SYNC_DELAY_MAX;
-pub use data_dir::{DataDirUid, FORMAT};
+pub use data_dir::{DataDirUid, FORMAT, FORMAT_OF_PARTIAL_COPY};
 pub use inspection::{Finding, Inspection, repair};
 pub use migration::needs_migration;
 pub use options::{ReserveSize, RocksOptions};

@@ -24,6 +24,8 @@ pub enum DiskMode {
     BlocksEntries,
     /// Admits only the state of consumers, because free space is low.
     LowSpace,
+    /// Writes, but fails each scan.
+    FailsScans,
 }
 
 /// A store whose disk behaves as its [`DiskMode`] says.
@@ -92,7 +94,9 @@ fn has_entries(set: &WriteSet) -> bool {
 impl Store for FaultyStore {
     fn submit(&self, set: WriteSet, done: CommitCallback) {
         match self.mode() {
-            DiskMode::Normal | DiskMode::LowSpace => self.inner.submit(set, done),
+            DiskMode::Normal | DiskMode::LowSpace | DiskMode::FailsScans => {
+                self.inner.submit(set, done)
+            }
             DiskMode::FailsBeforeWrite => done(Err(Self::error())),
             DiskMode::FailsAfterWrite => self
                 .inner
@@ -134,6 +138,9 @@ impl Store for FaultyStore {
         order: Order,
         visit: &mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
+        if self.mode() == DiskMode::FailsScans {
+            return Err(Self::error());
+        }
         self.inner.scan(family, range, order, visit)
     }
 

@@ -14,6 +14,7 @@
 
 mod executor;
 mod failpoints;
+mod replacement;
 
 #[cfg(test)]
 mod executor_test;

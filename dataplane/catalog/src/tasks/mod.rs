@@ -17,5 +17,6 @@ mod reconciler;
 mod task;
 
 pub use perform::TaskError;
+pub(crate) use perform::{TaskContext, perform};
 pub use reconciler::Reconciler;
 pub use task::Task;

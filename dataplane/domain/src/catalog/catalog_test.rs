@@ -5,6 +5,7 @@ mod accounts_and_settings;
 mod consumers;
 mod resharding;
 mod resharding_invariants;
+mod restores;
 mod shard_limit;
 mod storage;
 mod streams;

@@ -86,6 +86,16 @@ pub enum FanOutSource {
     AnyReplica,
 }
 
+/// The shard IDs that a restore from a backup has skipped. The stream may have used them after the backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostShards {
+    /// The random ID of the restore.
+    pub restore: u64,
+    pub start: ShardId,
+    /// The first ID that is not skipped.
+    pub end: ShardId,
+}
+
 /// A stream. Its shards, consumers and reshards are stored as separate objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Stream {
@@ -121,6 +131,9 @@ pub struct Stream {
     pub fan_out_source: FanOutSource,
     /// The ID of the next shard. It only increases, so shard IDs are never reused.
     pub next_shard: ShardId,
+    /// One entry for each restore, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_shards: Vec<LostShards>,
     /// The number of the next reshard.
     #[serde(default)]
     pub next_reshard: ReshardId,
@@ -165,6 +178,14 @@ impl Stream {
 
     pub fn open_shard_count(&self) -> u32 {
         self.open_shards.len()
+    }
+
+    /// Whether a client can know this shard only from the time between a backup and its restore.
+    pub fn has_lost(&self, shard: ShardId) -> bool {
+        // An earlier restore of the same backup may have chosen greater IDs.
+        let is_unused = shard >= self.next_shard;
+        let mut lost = self.lost_shards.iter();
+        lost.any(|lost| is_unused || (lost.start..lost.end).contains(&shard))
     }
 
     pub fn running_reshard(&self) -> Option<&Arc<Reshard>> {

@@ -72,23 +72,19 @@ fn find(
     iterator: &ShardIterator,
 ) -> Result<(Arc<Stream>, Arc<Shard>), ApiError> {
     let snapshot = services.snapshot();
-    let found = snapshot
-        .streams
-        .get(&iterator.stream)
-        .filter(|stream| stream.uid == iterator.stream_uid)
-        .and_then(|stream| {
-            Some((
-                Arc::clone(stream),
-                Arc::clone(stream.shards.get(&iterator.shard)?),
-            ))
-        });
-    found.ok_or_else(|| {
-        position::shard_does_not_exist(
+    let account = snapshot.account.id;
+    let stream = snapshot.streams.get(&iterator.stream);
+    let Some(stream) = stream.filter(|stream| stream.uid == iterator.stream_uid) else {
+        return Err(position::shard_does_not_exist(
             iterator.shard,
             iterator.stream.as_str(),
-            snapshot.account.id.as_str(),
-        )
-    })
+            account.as_str(),
+        ));
+    };
+    let shard = stream.shards.get(&iterator.shard);
+    let shard =
+        shard.ok_or_else(|| position::missing_shard(stream, iterator.shard, account.as_str()))?;
+    Ok((Arc::clone(stream), Arc::clone(shard)))
 }
 
 fn refuse(services: &Services, stream: &Stream, shard: &Shard, refused: &ReadError) -> ApiError {

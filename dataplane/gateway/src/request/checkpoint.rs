@@ -24,7 +24,7 @@ enum Found {
     Record {
         arrival: Timestamp,
     },
-    /// There was a record, which has expired or cannot be read. A reader must be able to continue after it.
+    /// There was a record, which has expired or is damaged. A reader must be able to continue after it.
     Lost,
     End(HighWatermark),
 }
@@ -50,6 +50,8 @@ impl Lookup<'_> {
             .await
         {
             Ok(batch) => batch,
+            // The client retries. Without the record, a lost position would pass for a valid one.
+            Err(failed) if !failed.is_damage() => return Err(self.error(&failed)),
             Err(failed) => {
                 return match shards.high_watermark(stream, shard).await {
                     Ok(end) if ordinal < end.next_ordinal => Ok(Found::Lost),

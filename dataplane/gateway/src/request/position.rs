@@ -232,7 +232,20 @@ fn find_shard<'a>(
     stream
         .shards
         .get(&id)
-        .ok_or_else(|| shard_does_not_exist(id, stream.name.as_str(), account))
+        .ok_or_else(|| missing_shard(stream, id, account))
+}
+
+/// The error for a read of a shard that `stream` does not have.
+pub(crate) fn missing_shard(stream: &Stream, shard: ShardId, account: &str) -> ApiError {
+    if !stream.has_lost(shard) {
+        return shard_does_not_exist(shard, stream.name.as_str(), account);
+    }
+    // The Kinesis Client Library takes `ResourceNotFoundException` for the end of the shard, and reports nothing.
+    invalid_argument(format!(
+        "Shard {shard} in stream {} under account {account} does not exist, because the stream was restored from an \
+         earlier backup. Start at the time of the backup with AT_TIMESTAMP.",
+        stream.name
+    ))
 }
 
 /// Translates a read error. If the shard was deleted in the meantime, it does not exist. Otherwise logs `what`.

@@ -152,6 +152,7 @@ impl CreateStream {
             record_distribution: self.record_distribution.unwrap_or_default(),
             fan_out_source: FanOutSource::default(),
             next_shard: ShardId::FIRST,
+            lost_shards: Vec::new(),
             next_reshard: ReshardId::default(),
             epoch: 0,
             shard_count_updates: RecentUses::default(),

@@ -9,6 +9,7 @@ mod delete_stream;
 mod encryption;
 mod merge_shards;
 mod monitoring;
+mod replace_shards;
 mod reshard_operations;
 mod resource_policy;
 mod retention;
@@ -29,6 +30,7 @@ pub use delete_stream::{DeleteStream, StreamDeleted};
 pub use encryption::{StartStreamEncryption, StopStreamEncryption};
 pub use merge_shards::MergeShards;
 pub use monitoring::{DisableEnhancedMonitoring, EnableEnhancedMonitoring};
+pub use replace_shards::ReplaceShards;
 pub use reshard_operations::{BeginOperations, FinishOperations, FinishedOperation, NewOperation};
 pub use resource_policy::{DeleteResourcePolicy, PutResourcePolicy};
 pub use retention::{DecreaseRetention, IncreaseRetention};
@@ -126,6 +128,8 @@ changes! {
     BeginOperations,
     /// Splits and merges of a reshard are complete: the child shards open.
     FinishOperations,
+    /// The stream was restored from a backup.
+    ReplaceShards,
     /// All records of a closed shard have expired.
     ShardExpired,
 }

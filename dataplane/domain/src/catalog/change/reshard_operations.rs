@@ -55,7 +55,7 @@ impl BeginOperations {
     }
 }
 
-fn begin(
+pub(super) fn begin(
     edit: &mut CatalogEdit,
     stream: &mut Stream,
     new: &NewOperation,
@@ -232,7 +232,7 @@ impl FinishOperations {
     }
 }
 
-fn replace_parents(
+pub(super) fn replace_parents(
     edit: &mut CatalogEdit,
     stream: &mut Stream,
     operation: &RunningOperation,

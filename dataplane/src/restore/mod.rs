@@ -1,0 +1,42 @@
+//! Restores the data directory of a single server from a backup.
+//!
+//! `anabranch restore` copies the backup and leaves a marker. The next start replaces all open shards, and then removes the
+//! marker. Invariant: a restored directory never stores a record in a shard of the backup.
+
+mod copy;
+mod marker;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anabranch_catalog::Executor;
+use anabranch_shard_api::ShardLogs;
+use anyhow::Context as _;
+pub(crate) use copy::{check_target, copy};
+pub(crate) use marker::Marker;
+use tracing::info;
+
+use crate::standalone::assemble::Components;
+
+/// Completes the restore of `directory`. Call it before any request or background task.
+pub(crate) async fn complete(
+    marker: Marker,
+    directory: &Path,
+    components: &Components,
+) -> anyhow::Result<()> {
+    let services = &components.services;
+    let executor = Executor {
+        catalog: Arc::clone(&services.catalog),
+        logs: Arc::clone(&components.served.registry) as Arc<dyn ShardLogs>,
+        entropy: Arc::clone(&services.entropy),
+    };
+    info!("replacing all open shards, because the data directory was restored from a backup");
+    let streams: Vec<_> = services.snapshot().streams.values().cloned().collect();
+    for stream in streams {
+        let replaced = executor.replace_shards(&stream, marker.id).await;
+        replaced.with_context(|| format!("replace the shards of the stream {}", stream.name))?;
+    }
+    Marker::remove(directory)?;
+    info!("restore complete");
+    Ok(())
+}

@@ -16,6 +16,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState as LibraryLogState, OptionalSend, RaftLogReader};
 
 use super::{FollowerThrottle, Journal, Proposal, RepairAttempts, Types};
+use crate::bootstrap::FIRST_TERM;
 use crate::log_state::{LogState, entry_position_after};
 use crate::membership::encoding::{decode_membership, encode_membership};
 use crate::repair::LogRepair;
@@ -127,9 +128,28 @@ impl LogStore {
             };
             match read {
                 Err(error) if self.log_repair.repair_after(&error, &mut attempts).await => {}
-                read => return read.map_err(io::Error::other),
+                Err(error) => {
+                    let blank = self.blank_for_lost(&indexes, &error);
+                    return Ok(vec![blank.ok_or_else(|| io::Error::other(error))?]);
+                }
+                Ok(entries) => return Ok(entries),
             }
         }
+    }
+
+    /// At a start, the library reads the first entry only for its log ID. A single server knows that ID without the entry,
+    /// because its whole log has one term. The blank entry reaches nothing else: it is applied already, and there is no follower.
+    fn blank_for_lost(&self, indexes: &Range<u64>, error: &LogError) -> Option<LogEntry> {
+        let index = error.damaged_entry()?.index;
+        let applied = self.state(|state| state.applied)?;
+        let is_known = self.log_repair.is_single_server()
+            && *indexes == (index..index + 1)
+            && index <= applied.index
+            && applied.term == FIRST_TERM;
+        is_known.then(|| LogEntry {
+            log_id: log_id(Position { index, ..applied }),
+            payload: Payload::Blank,
+        })
     }
 
     async fn write(&self, set: WriteSet) -> Result<(), io::Error> {

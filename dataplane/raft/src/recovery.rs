@@ -43,12 +43,13 @@ pub(crate) fn load(
 ) -> Result<RecoveredLog, LogError> {
     let values = StoredValues::read(store, shard)?;
     let first = values.purged.map_or(0, |purged| purged.index + 1);
+    let has_peers = values.committed.is_some();
     let last = last_entry(store, shard, None)?;
     let (last, orphans_from) = match last {
-        Some(last) => match gap_before(store, shard, first, last.key().index)? {
+        Some(last) => match gap_before(store, shard, first, last.key().index, has_peers)? {
             // This replica may have acknowledged the missing entry to the leader. It must be repaired before the log
             // is used.
-            Some(gap) if values.committed.is_some() => return Err(missing(shard, gap).into()),
+            Some(gap) if has_peers => return Err(missing(shard, gap).into()),
             Some(gap) => (last_entry(store, shard, Some(gap))?, Some(gap)),
             None => (Some(last), None),
         },
@@ -165,10 +166,15 @@ fn gap_before(
     shard: ShardUid,
     first: u64,
     last: u64,
+    has_peers: bool,
 ) -> Result<Option<u64>, StoreError> {
     for index in first.max(last.saturating_sub(PIPELINE_ENTRIES_MAX))..last {
-        if store.head(&LogKey::new(shard, index).encode())?.is_none() {
-            return Ok(Some(index));
+        match store.head(&LogKey::new(shard, index).encode()) {
+            Ok(None) => return Ok(Some(index)),
+            Ok(Some(_)) => {}
+            // A damaged entry was written, so it is no gap. No other replica can repair it, and later entries do not need it.
+            Err(StoreError::Corrupt { entry: Some(_), .. }) if !has_peers => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(None)

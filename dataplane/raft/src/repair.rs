@@ -84,6 +84,11 @@ impl LogRepair {
         }
     }
 
+    /// Whether this process can never have other replicas.
+    pub(crate) fn is_single_server(&self) -> bool {
+        self.peers.is_none()
+    }
+
     /// Repairs the damaged entry that caused `error`. Returns whether the caller should retry the failed read.
     pub async fn repair_after(&self, error: &LogError, attempts: &mut RepairAttempts) -> bool {
         let Some(entry) = error.damaged_entry() else {

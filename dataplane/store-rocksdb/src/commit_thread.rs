@@ -35,6 +35,8 @@ const NOTE_DELAY: Duration = Duration::from_millis(20);
 
 /// How often the thread looks whether a flush of the index is done.
 const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How long closing the index waits for running reads. Less than new reads wait for it, so they do not fail.
+const READERS_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The index is flushed after this many segments, so that a start has few to read.
 const SEGMENTS_PER_FLUSH: u64 = 4;
@@ -206,7 +208,11 @@ impl Committer {
         }
         self.sync()?;
         self.readers.set(Err(cause));
-        self.index.close();
+        if !self.index.close(Instant::now() + READERS_WAIT_MAX) {
+            warn!("a read keeps the index from being opened again, retrying");
+            self.readers.set(self.index.database().cloned());
+            return Ok(false);
+        }
         self.index = loop {
             match self.open_index() {
                 Ok(index) => break index,

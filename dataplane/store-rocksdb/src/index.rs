@@ -15,7 +15,7 @@
 
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anabranch_store::entry::HEADER_LEN;
 use anabranch_store::{Family, KeyRange, StoreError};
@@ -145,12 +145,17 @@ impl Index {
         self.database.as_ref().ok_or(StoreError::Closed)
     }
 
-    /// Closes RocksDB without a flush, when the reads that have begun are done. No other read may begin.
-    pub(crate) fn close(&mut self) {
+    /// Closes RocksDB without a flush, when the reads that have begun are done. No other read may begin. Returns false, and
+    /// leaves it open, if a read lasts until `deadline`.
+    pub(crate) fn close(&mut self, deadline: Instant) -> bool {
         while let Some(shared) = self.database.take() {
             self.database = Arc::try_unwrap(shared).err();
+            if Instant::now() >= deadline {
+                break;
+            }
             thread::sleep(READER_POLL_INTERVAL);
         }
+        self.database.is_none()
     }
 
     /// Puts what `frame` changes into memory. Its values are read from `segments` if the frame does not have them.

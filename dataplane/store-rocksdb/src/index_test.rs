@@ -248,3 +248,16 @@ fn an_unknown_key_of_the_index_is_kept() {
     let kept = store.database().get_default(b"archived").expect("readable");
     assert_eq!(kept.as_deref(), Some(&b"1"[..]));
 }
+
+#[test]
+fn a_read_that_outlasts_the_deadline_leaves_the_index_open() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut store = Started::new(dir.path());
+    let reader = Arc::clone(store.index.database().expect("open"));
+    assert!(!store.index.close(Instant::now() + READER_POLL_INTERVAL));
+    store.append(0, 1);
+    assert!(store.has(0));
+    drop(reader);
+    assert!(store.index.close(Instant::now()));
+    assert!(store.index.database().is_err());
+}

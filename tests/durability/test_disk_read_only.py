@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from harness import kinesis as k
+from harness.console import Console
 from harness.load import Connection, Journal, Load, Refused, verify
 from harness.nightly import rounds
 from harness.server import Server, binary
@@ -141,6 +142,7 @@ def test_a_disk_that_turns_read_only_under_load_refuses_writes_serves_reads_and_
     assert connection.call("ListStreams", {})["StreamNames"] == [stream]
     # A restart would end the reads too.
     assert (server.admin_status("/healthz"), server.admin_status("/readyz")) == (200, 503)
+    assert Console(server).call("DescribeStreamStatus", StreamName=stream)["Health"]["Text"].startswith("The store cannot write")
     assert server.running()
     log = server.log()
     assert "disk failed: all writes are refused until the next start" in log

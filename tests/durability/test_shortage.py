@@ -6,6 +6,7 @@ import http.client
 import os
 import resource
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -14,7 +15,7 @@ import pytest
 from harness import kinesis as k
 from harness.console import Console
 from harness.load import Connection
-from harness.server import Server
+from harness.server import Server, binary
 
 SHARD = "shardId-000000000000"
 
@@ -62,6 +63,8 @@ def test_a_store_that_has_failed_fails_both_probes(server, new_stream):
         for _ in range(31):
             kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d")
     assert probes(server) == (503, 503)
+    health = Console(server).call("DescribeStreamStatus", StreamName=stream)["Health"]
+    assert health["Level"] == "Error" and health["Text"].startswith("The store cannot write")
 
 
 def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
@@ -73,6 +76,10 @@ def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
         kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"more")
     health = Console(server).call("DescribeStreamStatus", StreamName=stream)["Health"]
     assert health["Text"] == "Free disk space is below the reserve, so records are rejected."
+    command = [binary(), "put", stream, f"--endpoint-url=http://127.0.0.1:{server.port}", "--retries=0"]
+    keys = {"AWS_ACCESS_KEY_ID": "AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true"}
+    put = subprocess.run(command, input="a\nb\n", env=keys, capture_output=True, text=True, timeout=60)
+    assert put.returncode == 1 and "below the reserve" in put.stderr and "may" not in put.stderr, put.stderr
     tables.create_table(
         TableName="leases",
         KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],

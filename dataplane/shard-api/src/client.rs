@@ -111,8 +111,8 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
     /// Asks every shard pod of the cluster for its feature level. Empty on a single server.
     async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels;
 
-    /// What is wrong with the clocks and disks of the processes that store records.
-    async fn server_problems(&self) -> Vec<crate::ServerProblem>;
+    /// What is wrong with the processes that store the records of `catalog`, and with their shards.
+    async fn server_problems(&self, catalog: &Snapshot) -> Vec<crate::ServerProblem>;
 
     /// The limits that this process enforces. `None` if a shard pod does.
     fn limits(&self, _shard: &Shard) -> Option<ShardLimits> {

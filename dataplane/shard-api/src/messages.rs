@@ -7,7 +7,7 @@ use anabranch_domain::{
     Bootstrap, HashKey, HashKeyRange, HighWatermark, InitialState, LoadCounts, LoadPeriod, PodName,
     Record, ReplicaId, ShardId, ShardPhase, ShardUid, StreamName, Timestamp, catalog, node_of_disk,
 };
-use anabranch_store::entry::{Entry, KeyRing};
+use anabranch_store::entry::{Entry, EntryError, KeyRing};
 use anabranch_store::keys::LogKey;
 use bytestring::ByteString;
 
@@ -17,6 +17,10 @@ use crate::proto as pb;
 use crate::read_batch::{EntrySlice, ReadBatch};
 use crate::results::ShardSummary;
 use crate::shard_ref::OwnedShardRef;
+
+/// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` knows from it that nothing was written.
+pub const STORAGE_LOW_MESSAGE: &str =
+    "The record was not written: free disk space is below the reserve.";
 
 /// A message that violates the protocol, with the name of the invalid field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -308,11 +312,23 @@ pub fn batch_to(batch: &ReadBatch) -> pb::Batch {
     }
 }
 
+/// Why the records of a pod's response cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum BatchError {
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    #[error(transparent)]
+    Entry(#[from] EntryError),
+}
+
 /// Verifies the checksums of every entry again, as for entries from disk.
-pub fn batch_from(shard: ShardUid, batch: pb::Batch, keys: &KeyRing) -> Result<ReadBatch, String> {
-    let next = batch.next.ok_or("malformed message: next")?;
-    let high_watermark =
-        high_watermark_from(batch.high_watermark).map_err(|malformed| malformed.to_string())?;
+pub fn batch_from(
+    shard: ShardUid,
+    batch: pb::Batch,
+    keys: &KeyRing,
+) -> Result<ReadBatch, BatchError> {
+    let next = batch.next.ok_or(Malformed("next"))?;
+    let high_watermark = high_watermark_from(batch.high_watermark)?;
     let slices = batch.slices.into_iter().map(|slice| {
         let key = LogKey::new(shard, slice.log_index);
         Ok(EntrySlice {
@@ -321,10 +337,10 @@ pub fn batch_from(shard: ShardUid, batch: pb::Batch, keys: &KeyRing) -> Result<R
             take: slice.take,
         })
     });
-    let slices: Result<Vec<_>, anabranch_store::entry::EntryError> = slices.collect();
+    let slices: Result<Vec<_>, EntryError> = slices.collect();
     let batch = slices
         .and_then(|slices| ReadBatch::from_slices(resume_from(next), high_watermark, slices, keys));
-    batch.map_err(|damaged| damaged.to_string())
+    Ok(batch?)
 }
 
 pub fn refused(reason: pb::refused::Reason, text: impl std::fmt::Display) -> pb::Refused {
@@ -332,6 +348,7 @@ pub fn refused(reason: pb::refused::Reason, text: impl std::fmt::Display) -> pb:
         reason: reason.into(),
         text: text.to_string(),
         leader: String::new(),
+        is_damage: false,
     }
 }
 
@@ -378,6 +395,10 @@ pub fn append_error_from(refused: pb::Refused) -> AppendError {
             AppendError::Unavailable(refused.text)
         }
         Reason::OutcomeUnknown => AppendError::OutcomeUnknown(refused.text),
+        // It has no reason of its own, because gateways of earlier releases would not know one.
+        Reason::Failed if refused.text == AppendError::StorageLow.to_string() => {
+            AppendError::StorageLow
+        }
         Reason::Failed => AppendError::Failed(refused.text),
         Reason::Closed => AppendError::Closed {
             children: Vec::new(),

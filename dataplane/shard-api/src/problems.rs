@@ -1,62 +1,165 @@
-//! Asks the shard pods what is wrong with their system clocks and their disks.
+//! What is wrong with the processes that store records, and how a gateway asks the shard pods for it.
 
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anabranch_domain::PodName;
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::{PodName, ShardUid};
+use anabranch_store::entry::KeyFingerprint;
 use futures_util::future::join_all;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::remote::RemoteShards;
+use crate::responses::describe;
+use crate::{messages, proto as pb};
 
 /// A status does not wait longer for a pod.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a gateway reports a key that it lacked. It does not learn when the records expire.
+const MISSING_KEY_SHOWN_FOR: Duration = Duration::from_mins(5);
 
-/// What is wrong with a process that stores records.
+/// What is wrong with a process that stores records, or with one of its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProblem {
-    /// `None` on a single server.
+    /// `None` for the process that reports it.
     pub pod: Option<PodName>,
+    /// `None` if it affects all shards of the process.
+    pub shard: Option<ShardUid>,
     pub text: String,
     pub advice: String,
-    pub rejects_records: bool,
+    /// Whether puts or reads fail.
+    pub is_error: bool,
 }
 
 impl ServerProblem {
-    pub fn of_clock(pod: Option<PodName>, text: String, advice: String) -> Self {
+    pub fn warning(text: String, advice: &str) -> Self {
         Self {
-            pod,
+            pod: None,
+            shard: None,
             text,
-            advice,
-            rejects_records: false,
+            advice: advice.to_owned(),
+            is_error: false,
         }
     }
 
-    pub fn of_low_disk(pod: Option<PodName>) -> Self {
+    pub fn error(text: String, advice: &str) -> Self {
         Self {
-            pod,
-            text: "Free disk space is below the reserve, so records are rejected.".to_owned(),
-            advice: "Add disk space, or delete a stream that is not needed.".to_owned(),
-            rejects_records: true,
+            is_error: true,
+            ..Self::warning(text, advice)
         }
+    }
+
+    pub fn of_low_disk() -> Self {
+        Self::error(
+            "Free disk space is below the reserve, so records are rejected.".to_owned(),
+            "Add disk space, or delete a stream that is not needed.",
+        )
+    }
+
+    pub fn of_missing_key(key: KeyFingerprint) -> Self {
+        Self::error(
+            format!("Records cannot be read, because the key file lacks their key {key}."),
+            "Add the earlier key to `retired` in the key file, and restart. Keep the present keys: newer records may need them.",
+        )
+    }
+
+    #[must_use]
+    pub fn in_shard(self, shard: ShardUid) -> Self {
+        Self {
+            shard: Some(shard),
+            ..self
+        }
+    }
+}
+
+impl From<ServerProblem> for pb::Problem {
+    fn from(problem: ServerProblem) -> Self {
+        let shard_uid = problem.shard.map(|uid| uid.to_bytes().to_vec());
+        Self {
+            text: problem.text,
+            advice: problem.advice,
+            is_error: problem.is_error,
+            shard_uid: shard_uid.unwrap_or_default().into(),
+        }
+    }
+}
+
+/// For each shard, the key that this gateway last lacked, and when.
+#[derive(Default)]
+pub(crate) struct MissingKeys(Mutex<HashMap<ShardUid, (KeyFingerprint, Instant)>>);
+
+impl MissingKeys {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ShardUid, (KeyFingerprint, Instant)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note(&self, shard: ShardUid, key: KeyFingerprint) {
+        self.lock().insert(shard, (key, Instant::now()));
+    }
+
+    fn problems(&self) -> Vec<ServerProblem> {
+        let mut keys = self.lock();
+        keys.retain(|_, (_, at)| at.elapsed() < MISSING_KEY_SHOWN_FOR);
+        let problems = keys.iter().map(|(shard, (key, _))| {
+            let mut problem = ServerProblem::of_missing_key(*key).in_shard(*shard);
+            problem.text.insert_str(0, "Gateway: ");
+            problem
+        });
+        problems.collect()
     }
 }
 
 impl RemoteShards {
-    /// Leaves out pods that do not answer.
-    pub(crate) async fn pod_problems(&self) -> Vec<ServerProblem> {
-        let pods = self.addresses.pods().into_iter();
-        let problems = pods.map(|pod| async move {
-            let described = timeout(ANSWER_TIMEOUT, self.describe_pod(&pod)).await;
-            let described = described.ok()?.ok()?;
-            let (text, advice) = (described.clock_problem, described.clock_advice);
-            let clock = (!text.is_empty())
-                .then(|| ServerProblem::of_clock(Some(pod.clone()), text, advice));
-            let disk = described
-                .is_storage_low
-                .then(|| ServerProblem::of_low_disk(Some(pod)));
-            Some(clock.into_iter().chain(disk))
-        });
-        let answers = join_all(problems).await.into_iter().flatten();
-        answers.flatten().collect()
+    /// Asks every pod with a replica, also one without an address. No answer is cached, so a slow one affects one status only.
+    pub(crate) async fn pod_problems(&self, catalog: &Snapshot) -> Vec<ServerProblem> {
+        let shards = catalog.streams.values().flat_map(|it| it.shards.values());
+        let pods: BTreeSet<&PodName> = shards.flat_map(|shard| &shard.replicas).collect();
+        let mut calls = Vec::new();
+        for pod in pods {
+            calls.push(self.problems_of(pod));
+        }
+        let answers = join_all(calls).await.into_iter().flatten();
+        answers.chain(self.missing_keys.problems()).collect()
     }
+
+    async fn problems_of(&self, pod: &PodName) -> Vec<ServerProblem> {
+        let request = pb::DescribeRequest {
+            with_problems: true,
+        };
+        let call = async { self.client(pod)?.describe(request).await };
+        let mut problems = match timeout(ANSWER_TIMEOUT, call).await {
+            Ok(Ok(response)) => reported(response.into_inner()),
+            Ok(Err(status)) => vec![unknown_state(&describe(&status))],
+            Err(_) => {
+                let reason = format!("no response within {ANSWER_TIMEOUT:?}");
+                vec![unknown_state(&reason)]
+            }
+        };
+        for problem in &mut problems {
+            problem.pod = Some(pod.clone());
+        }
+        problems
+    }
+}
+
+fn unknown_state(reason: &str) -> ServerProblem {
+    ServerProblem::warning(
+        format!("Its state is unknown ({reason})."),
+        "If this lasts, look at the pod's events and log. A shard works while a majority of its replicas does.",
+    )
+}
+
+fn reported(response: pb::DescribeResponse) -> Vec<ServerProblem> {
+    let (text, advice) = (response.clock_problem, response.clock_advice);
+    let clock = (!text.is_empty()).then(|| ServerProblem::warning(text, &advice));
+    let disk = response.is_storage_low.then(ServerProblem::of_low_disk);
+    let others = response.problems.into_iter().map(|it| ServerProblem {
+        pod: None,
+        shard: messages::uid_from(&it.shard_uid).ok(),
+        text: it.text,
+        advice: it.advice,
+        is_error: it.is_error,
+    });
+    clock.into_iter().chain(disk).chain(others).collect()
 }

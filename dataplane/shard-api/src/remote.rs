@@ -17,6 +17,7 @@ use tonic::transport::Channel;
 
 use super::PodAddresses;
 use crate::appends::PodAppender;
+use crate::problems::MissingKeys;
 use crate::proto::shard_service_client::ShardServiceClient;
 
 pub(crate) type Client = ShardServiceClient<Channel>;
@@ -25,6 +26,7 @@ pub(crate) type Client = ShardServiceClient<Channel>;
 pub struct RemoteShards {
     pub(crate) addresses: PodAddresses,
     pub(crate) keys: Arc<KeyRing>,
+    pub(crate) missing_keys: MissingKeys,
     connector: Arc<dyn Connector>,
     clients: Mutex<HashMap<PodName, Connection>>,
     /// Presumed leaders of shards that are not led by their first replica.
@@ -54,6 +56,7 @@ impl RemoteShards {
         Self {
             addresses,
             keys: Arc::new(keys),
+            missing_keys: MissingKeys::default(),
             connector,
             clients: Mutex::default(),
             leaders: Mutex::default(),

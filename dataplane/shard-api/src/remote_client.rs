@@ -13,6 +13,7 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{
     HighWatermark, LoadPeriod, PodName, Resolution, ShardUid, StreamName, Timestamp,
 };
+use anabranch_store::entry::EntryFault;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tracing::debug;
@@ -21,6 +22,7 @@ use super::{
     AppendError, AppendResult, Attempt, Freshness, ReadError, Reader, ReplicaSelector, ShardClient,
     Unread, messages,
 };
+use crate::messages::BatchError;
 use crate::position::{ReadFrom, ReadLimits, Resume};
 use crate::proto as pb;
 use crate::read_batch::ReadBatch;
@@ -125,10 +127,19 @@ impl RemoteShards {
     fn batch(&self, shard: &Shard, response: pb::ReadResponse) -> Result<ReadBatch, ReadError> {
         use pb::read_response::Outcome;
         match response.outcome {
-            Some(Outcome::Batch(batch)) => {
-                messages::batch_from(shard.uid, batch, &self.keys).map_err(ReadError::Unavailable)
-            }
+            Some(Outcome::Batch(batch)) => messages::batch_from(shard.uid, batch, &self.keys)
+                .map_err(|error| {
+                    if let BatchError::Entry(entry) = &error
+                        && let EntryFault::MissingKey(key) = entry.fault
+                    {
+                        self.missing_keys.note(shard.uid, key);
+                    }
+                    ReadError::Unavailable(error.to_string())
+                }),
             Some(Outcome::Throttled(_)) => Err(ReadError::Throttled),
+            Some(Outcome::Refused(refused)) if refused.is_damage => {
+                Err(ReadError::Damaged(refused.text))
+            }
             Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
             None => Err(empty_response()),
         }
@@ -481,8 +492,8 @@ impl ShardClient for RemoteShards {
         self.history_of(shards, resolution, since).await
     }
 
-    async fn server_problems(&self) -> Vec<crate::ServerProblem> {
-        self.pod_problems().await
+    async fn server_problems(&self, catalog: &Snapshot) -> Vec<crate::ServerProblem> {
+        self.pod_problems(catalog).await
     }
 
     async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels {

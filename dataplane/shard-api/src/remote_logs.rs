@@ -231,7 +231,8 @@ impl RemoteShards {
         let mut disks = Vec::new();
         for pod in pods {
             let mut client = self.client(pod).map_err(status_error(target))?;
-            let response = call_pod(target, client.describe(pb::DescribeRequest {})).await?;
+            let response =
+                call_pod(target, client.describe(pb::DescribeRequest::default())).await?;
             let node = messages::node_of(&response.disk_uid);
             let node =
                 node.ok_or_else(|| pod_error(target, format!("pod {pod} reported no disk")))?;
@@ -245,7 +246,11 @@ impl RemoteShards {
 
     pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
         let mut client = self.client(pod).map_err(|status| describe(&status))?;
-        let response = timeout(DESCRIBE_TIMEOUT, client.describe(pb::DescribeRequest {})).await;
+        let response = timeout(
+            DESCRIBE_TIMEOUT,
+            client.describe(pb::DescribeRequest::default()),
+        )
+        .await;
         let response = response
             .map_err(|_| format!("no response within {DESCRIBE_TIMEOUT:?}"))?
             .map_err(|status| describe(&status))?;

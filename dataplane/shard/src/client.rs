@@ -115,14 +115,18 @@ impl ShardClient for ServedShards {
             .collect()
     }
 
-    async fn server_problems(&self) -> Vec<ServerProblem> {
-        let doubts = self.registry.clock().doubt().into_iter();
-        let clock =
-            doubts.map(|it| ServerProblem::of_clock(None, it.to_string(), it.advice().to_owned()));
-        let usage = self.registry.store().usage();
-        let is_low = usage.is_ok_and(|usage| usage.reserve == Reserve::Low);
-        let disk = is_low.then(|| ServerProblem::of_low_disk(None));
-        clock.chain(disk).collect()
+    async fn server_problems(&self, _: &Snapshot) -> Vec<ServerProblem> {
+        let doubt = self.registry.clock().doubt();
+        let clock = doubt.map(|it| ServerProblem::warning(it.to_string(), it.advice()));
+        let disk = match self.registry.store().usage() {
+            Ok(usage) => (usage.reserve == Reserve::Low).then(ServerProblem::of_low_disk),
+            Err(error) => Some(ServerProblem::warning(
+                format!("The state of the disk is unknown ({error})."),
+                "Check that the data directory is still mounted and readable.",
+            )),
+        };
+        let others = self.registry.problems();
+        clock.into_iter().chain(disk).chain(others).collect()
     }
 
     async fn feature_levels(&self, _: &Snapshot) -> PodLevels {

@@ -162,7 +162,7 @@ impl ShardHandle {
                         .repair()
                         .repair_after(&error, &mut attempts)
                         .await => {}
-                read => return read,
+                read => return read.inspect_err(|error| self.note_failed_read(error)),
             }
         }
     }
@@ -179,8 +179,14 @@ impl ShardHandle {
                         .repair()
                         .repair_after(&error, &mut attempts)
                         .await => {}
-                located => return located,
+                located => return located.inspect_err(|error| self.note_failed_read(error)),
             }
+        }
+    }
+
+    fn note_failed_read(&self, error: &ReadError) {
+        if let ReadError::Log(error) = error {
+            self.shared.faults.note_failed_read(self.uid(), error);
         }
     }
 
@@ -247,7 +253,8 @@ impl ShardHandle {
     }
 
     pub async fn load(&self) -> Result<(), LogError> {
-        self.group.journal().load().await
+        let loaded = self.group.journal().load().await;
+        loaded.inspect_err(|error| self.shared.faults.note_failed_start(self.uid(), error))
     }
 
     pub fn journal(&self) -> &Arc<Journal> {
@@ -420,11 +427,13 @@ impl ShardHandle {
                 in_background(async move {
                     let started = this.group.start().await;
                     // Callers only learn that the outcome is unknown, so the cause is logged here.
-                    if let Err(error) = &started
-                        && !matches!(error, LogError::NotLeader { .. })
-                    {
-                        let shard = this.uid();
-                        tracing::warn!(%shard, %error, "failed to start leading shard");
+                    let (shard, faults) = (this.uid(), &this.shared.faults);
+                    match &started {
+                        Ok(_) | Err(LogError::NotLeader { .. }) => faults.note_start(shard),
+                        Err(error) => {
+                            tracing::warn!(%shard, %error, "failed to start leading shard");
+                            faults.note_failed_start(shard, error);
+                        }
                     }
                     this.post(Event::Started(started));
                 });

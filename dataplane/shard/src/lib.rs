@@ -15,8 +15,10 @@ mod batcher;
 mod client;
 mod error;
 mod event;
+mod faults;
 mod handle;
 mod in_flight_dedup;
+mod key_check;
 mod limits;
 mod load_histories;
 mod load_sketches;
@@ -53,6 +55,8 @@ mod handle_test;
 mod leader_transfer_test;
 #[cfg(test)]
 mod model_test;
+#[cfg(test)]
+mod problems_test;
 #[cfg(test)]
 mod read_index_test;
 #[cfg(test)]

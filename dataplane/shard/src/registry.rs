@@ -17,6 +17,7 @@ use anabranch_store::{LogError, Store};
 
 use super::{ShardHandle, ShardLimits};
 use crate::admission::Budget;
+use crate::faults::Faults;
 
 /// State that all shards of a process share.
 pub struct Shared {
@@ -24,6 +25,7 @@ pub struct Shared {
     pub clock: Arc<dyn Clock>,
     pub budget: Arc<Budget>,
     pub store: Arc<dyn Store>,
+    pub faults: Faults,
     keys: RwLock<Arc<KeyRing>>,
     running_groups: Mutex<RunningGroups>,
 }
@@ -180,6 +182,7 @@ impl ShardRegistry {
             budget: Arc::new(Budget::new(limits.total_inflight_bytes_max)),
             store: store.clone(),
             clock,
+            faults: Faults::new(Arc::clone(&settings.damage)),
             keys: RwLock::new(Arc::new(keys)),
             running_groups: Mutex::default(),
         };
@@ -419,6 +422,7 @@ impl ShardRegistry {
         // Creates the handle if needed: the shard may have data on disk without being used by this process.
         let shard = self.shard(uid, InitialState::open(Timestamp::EPOCH));
         shard.destroy().await?;
+        self.shared.faults.forget(uid);
         self.destroyed
             .write()
             .unwrap_or_else(PoisonError::into_inner)
@@ -462,6 +466,14 @@ impl ShardRegistry {
 
     pub fn store(&self) -> &Arc<dyn Store> {
         &self.store
+    }
+
+    pub(crate) fn keys(&self) -> Arc<KeyRing> {
+        self.shared.keys()
+    }
+
+    pub(crate) fn faults(&self) -> &Faults {
+        &self.shared.faults
     }
 
     /// Damaged entries found on this disk.

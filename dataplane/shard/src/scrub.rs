@@ -10,7 +10,7 @@ use anabranch_domain::ShardUid;
 use anabranch_raft::RepairOutcome;
 use anabranch_store::entry::Entry;
 use anabranch_store::keys::LogKey;
-use anabranch_store::{Family, KeyRange, LogError, Order, Store, run_blocking};
+use anabranch_store::{Family, KeyRange, LogError, Order, StoreError, run_blocking};
 
 use super::ShardRegistry;
 
@@ -53,8 +53,8 @@ impl Scrubber {
 
     /// Scans about 1 MiB, or up to a damaged entry, which it then repairs. Fails if the disk fails.
     pub async fn step(&mut self) -> Result<Scrubbed, LogError> {
-        let (store, next_key) = (Arc::clone(self.registry.store()), self.next_key);
-        let scanned = run_blocking(&**self.registry.store(), move || scan(&*store, next_key));
+        let (registry, next_key) = (Arc::clone(&self.registry), self.next_key);
+        let scanned = run_blocking(&**self.registry.store(), move || scan(&registry, next_key));
         let (end, bytes) = scanned.await??;
         let mut scrubbed = Scrubbed {
             bytes,
@@ -74,6 +74,10 @@ impl Scrubber {
                     repaired => repaired?,
                 };
                 scrubbed.lost = u64::from(matches!(repaired, None | Some(RepairOutcome::Lost)));
+                if scrubbed.lost > 0 {
+                    let faults = self.registry.faults();
+                    faults.note_failed_read(key.shard, &lost(key));
+                }
                 self.next_key = match repaired {
                     // There may be nothing readable after this entry, because a damaged block hides where the log ends.
                     None | Some(RepairOutcome::NoEntry) => after(key.shard),
@@ -87,7 +91,8 @@ impl Scrubber {
 }
 
 /// Scans entries, starting at `next_key`. Blocks.
-fn scan(store: &dyn Store, next_key: Option<LogKey>) -> Result<(ScanEnd, u64), LogError> {
+fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<(ScanEnd, u64), LogError> {
+    let store = registry.store();
     let range = match next_key {
         Some(key) => KeyRange::new(key.encode(), KeyRange::prefix([]).end()),
         None => KeyRange::prefix([]),
@@ -107,10 +112,11 @@ fn scan(store: &dyn Store, next_key: Option<LogKey>) -> Result<(ScanEnd, u64), L
             return ControlFlow::Break(());
         }
         bytes += value.len();
-        if Entry::decode(key, &value).is_err() {
+        let Ok(entry) = Entry::decode(key, &value) else {
             end = Some(ScanEnd::Damaged(key));
             return ControlFlow::Break(());
-        }
+        };
+        registry.try_keys(&entry);
         previous = Some(key);
         if bytes >= STEP_BYTES_ENOUGH {
             end = Some(ScanEnd::StepComplete(next(key)));
@@ -131,8 +137,17 @@ fn scan(store: &dyn Store, next_key: Option<LogKey>) -> Result<(ScanEnd, u64), L
     }
 }
 
+fn lost(entry: LogKey) -> LogError {
+    LogError::Store(StoreError::Corrupt {
+        doing: "check an entry",
+        family: Family::Log,
+        entry: Some(entry),
+        detail: "no intact copy was found".into(),
+    })
+}
+
 /// The first key after the log of `shard`.
-fn after(shard: ShardUid) -> Option<LogKey> {
+pub(crate) fn after(shard: ShardUid) -> Option<LogKey> {
     let next = shard.to_bits().checked_add(1)?;
     Some(LogKey::new(ShardUid::from_bits(next), 0))
 }

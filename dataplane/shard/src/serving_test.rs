@@ -76,6 +76,7 @@ pub(crate) struct Cluster {
     pub shards: Arc<RemoteShards>,
     pub logs: Arc<RemoteShards>,
     pub stream: Arc<Stream>,
+    pub addresses: PodAddresses,
     processes: Vec<JoinHandle<()>>,
     /// The metrics of each pod.
     pub registries: Vec<Registry>,
@@ -135,12 +136,14 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         let way_in = (listener, Arc::clone(&recorder));
         processes.push(pod(own, (&limits, &keys), peers, metrics, way_in).await);
     }
-    let logs = RemoteShards::new(PodAddresses::Listed(addresses), keys.ring());
+    let addresses = PodAddresses::Listed(addresses);
+    let logs = RemoteShards::new(addresses.clone(), keys.ring());
     let logs = Arc::new(logs);
     Cluster {
         shards: logs.clone(),
         logs,
         stream: Arc::new(stream()),
+        addresses,
         processes,
         registries,
         keys,

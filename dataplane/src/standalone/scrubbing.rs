@@ -16,13 +16,14 @@ const START_DELAY: Duration = Duration::from_mins(1);
 /// The pause after a read error.
 const ERROR_BACKOFF: Duration = Duration::from_mins(1);
 
-/// Checks all logs in rounds until `stop` is cancelled.
+/// Tries the keys for encryption, and then checks all logs in rounds until `stop` is cancelled.
 pub(crate) async fn scrub_periodically(
     shards: Arc<ShardRegistry>,
     metrics: StoreMetrics,
     options: ScrubOptions,
     stop: CancellationToken,
 ) {
+    stop.run_until_cancelled(shards.check_keys()).await;
     let Some(rate) = NonZeroU64::new(options.bytes_per_second) else {
         return;
     };

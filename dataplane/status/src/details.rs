@@ -25,7 +25,7 @@ pub async fn describe_stream(
     let lags: Vec<_> = readers.lags.iter().collect();
     let consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
-    let servers = sources.shards.server_problems().await;
+    let servers = sources.shards.server_problems(sources.snapshot).await;
     let (status, problems) = status(
         sources, stream, &histories, &shards, &consumers, &pipes, &servers,
     )

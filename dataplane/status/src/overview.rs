@@ -36,7 +36,7 @@ pub async fn list_streams(
     let histories = recent_histories(sources, streams).await;
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
-    let servers = &sources.shards.server_problems().await;
+    let servers = &sources.shards.server_problems(sources.snapshot).await;
     let (histories, lags, pipes) = (&histories, &lags, &pipes);
     let statuses = streams.iter().map(|stream| {
         let status = async move {

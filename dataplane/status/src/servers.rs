@@ -1,5 +1,8 @@
-//! Reports wrong clocks and low disks on the streams that they affect. Pure.
+//! Reports the problems of servers and of their shards on the streams that they affect. Pure.
 
+use std::collections::{BTreeMap, HashMap};
+
+use anabranch_domain::ShardId;
 use anabranch_domain::catalog::Stream;
 use anabranch_shard_api::ServerProblem;
 
@@ -11,33 +14,64 @@ pub(crate) fn with_problems(
     servers: &[ServerProblem],
     others: Vec<Problem>,
 ) -> Vec<Problem> {
-    // A wrong clock can be the cause of the others, so none of them hides it.
+    // A wrong clock or a silent pod can be the cause of the others, so none of them hides it.
     let level = others
         .iter()
         .map(|it| it.level)
         .fold(Level::Warning, Ord::max);
-    let problems = servers.iter().filter_map(|server| {
-        let text = match &server.pod {
-            None => server.text.clone(),
-            Some(pod) if stream.shards.values().any(|it| it.replicas.contains(pod)) => {
-                format!("Pod {pod}: {}", server.text)
-            }
-            Some(_) => return None,
-        };
-        Some(Problem {
-            level: if server.rejects_records {
-                Level::Error
-            } else {
-                level
-            },
-            text,
-            advice: server.advice.clone(),
-            screen: Screen::Stream,
-            name: None,
-        })
-    });
-    let mut problems: Vec<_> = problems.collect();
+    let problem = |server: &ServerProblem, text| Problem {
+        level: if server.is_error { Level::Error } else { level },
+        text,
+        advice: server.advice.clone(),
+        screen: Screen::Stream,
+        name: None,
+    };
+    let has_replica = |pod| stream.shards.values().any(|it| it.replicas.contains(pod));
+    let of_processes = servers
+        .iter()
+        .filter(|it| it.shard.is_none() && it.pod.as_ref().is_none_or(has_replica));
+    let mut problems: Vec<_> = of_processes.map(|it| problem(it, text(it))).collect();
+    for shards in by_cause(stream, servers) {
+        if let Some((id, first)) = shards.first_key_value() {
+            let place = match shards.len() {
+                1 => id.to_string(),
+                count => format!("{id} and {} more", count - 1),
+            };
+            problems.push(problem(first, format!("{place}: {}", text(first))));
+        }
+    }
     problems.extend(others);
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
     problems
+}
+
+fn text(server: &ServerProblem) -> String {
+    match &server.pod {
+        Some(pod) => format!("Pod {pod}: {}", server.text),
+        None => server.text.clone(),
+    }
+}
+
+/// The problems of single shards of `stream`. Those with the same advice are together, because a wrong key file affects all.
+fn by_cause<'a>(
+    stream: &Stream,
+    servers: &'a [ServerProblem],
+) -> Vec<BTreeMap<ShardId, &'a ServerProblem>> {
+    if servers.is_empty() {
+        return Vec::new();
+    }
+    let ids: HashMap<_, _> = stream.shards.values().map(|it| (it.uid, it.id)).collect();
+    let mut causes: Vec<(&str, BTreeMap<_, _>)> = Vec::new();
+    for server in servers {
+        let Some(&id) = server.shard.and_then(|uid| ids.get(&uid)) else {
+            continue;
+        };
+        match causes.iter_mut().find(|(it, _)| *it == server.advice) {
+            Some((_, shards)) => {
+                shards.entry(id).or_insert(server);
+            }
+            None => causes.push((server.advice.as_str(), BTreeMap::from([(id, server)]))),
+        }
+    }
+    causes.into_iter().map(|(_, shards)| shards).collect()
 }

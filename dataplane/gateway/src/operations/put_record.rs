@@ -75,6 +75,6 @@ fn create_output(
             encryption_type: put::encryption_type(stream),
         }),
         Outcome::Throttled { shard } => Err(put::throttled(account, stream, shard)),
-        Outcome::Failed => Err(ApiError::bare(ErrorKind::InternalFailure)),
+        Outcome::StorageLow | Outcome::Failed => Err(ApiError::bare(ErrorKind::InternalFailure)),
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::{AccountId, ShardId};
+use anabranch_shard_api::messages::STORAGE_LOW_MESSAGE;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 
@@ -93,6 +94,7 @@ fn create_output(account: AccountId, stream: &Stream, outcomes: &[Outcome]) -> P
                     ErrorKind::ProvisionedThroughputExceededException.name(),
                     &put::throttled_text(account, stream, shard),
                 ),
+                Outcome::StorageLow => failed("InternalFailure", STORAGE_LOW_MESSAGE),
                 Outcome::Failed => failed("InternalFailure", "Internal service failure."),
             })
             .collect(),

@@ -213,8 +213,13 @@ fn set_outcome(
         }
         Err(failed) => {
             warn!(stream = %stream.name, shard = %shard.id, records = group.places.len(), %failed, "append failed");
+            let outcome = match (failed, group.attempt) {
+                // If the attempt is repeated, the earlier one may have written the records.
+                (AppendError::StorageLow, Attempt::First) => Outcome::StorageLow,
+                _ => Outcome::Failed,
+            };
             for &place in &group.places {
-                tracker.set_outcome(place, Outcome::Failed);
+                tracker.set_outcome(place, outcome.clone());
             }
         }
     }

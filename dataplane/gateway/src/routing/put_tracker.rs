@@ -26,6 +26,8 @@ pub(crate) enum Outcome {
     },
     /// Refused by the write limit of the shard.
     Throttled { shard: ShardId },
+    /// Not stored, because free disk space is below the reserve.
+    StorageLow,
     /// Not stored, because of a server error. A retry by the client may succeed.
     Failed,
 }

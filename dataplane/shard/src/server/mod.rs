@@ -159,7 +159,10 @@ fn malformed(malformed: Malformed) -> Status {
 fn read_refusal(failed: &ReadError) -> pb::Refused {
     match failed {
         ReadError::Log(LogError::NotLeader { leader }) => messages::not_leader(leader.as_ref()),
-        failed => refused(Reason::Failed, failed),
+        failed => pb::Refused {
+            is_damage: failed.is_damage(),
+            ..refused(Reason::Failed, failed)
+        },
     }
 }
 
@@ -539,11 +542,20 @@ impl ShardService for ShardServer {
         }))
     }
 
-    async fn describe(&self, _: Request<pb::DescribeRequest>) -> RpcResult<pb::DescribeResponse> {
+    async fn describe(
+        &self,
+        request: Request<pb::DescribeRequest>,
+    ) -> RpcResult<pb::DescribeResponse> {
         let usage = self.store.usage();
         let usage = usage.map_err(|failed| Status::unavailable(failed.to_string()))?;
         let doubt = self.served.registry.clock().doubt();
+        let problems = if request.get_ref().with_problems {
+            self.served.registry.problems()
+        } else {
+            Vec::new()
+        };
         Ok(Response::new(pb::DescribeResponse {
+            problems: problems.into_iter().map(Into::into).collect(),
             clock_problem: doubt.map(|it| it.to_string()).unwrap_or_default(),
             clock_advice: doubt.map(|it| it.advice().to_owned()).unwrap_or_default(),
             disk_uid: self.manifest.disk().to_be_bytes().to_vec().into(),

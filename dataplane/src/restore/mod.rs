@@ -14,7 +14,7 @@ use anabranch_shard_api::ShardLogs;
 use anyhow::Context as _;
 pub(crate) use copy::{check_target, copy};
 pub(crate) use marker::Marker;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::standalone::assemble::Components;
 
@@ -32,11 +32,17 @@ pub(crate) async fn complete(
     };
     info!("replacing all open shards, because the data directory was restored from a backup");
     let streams: Vec<_> = services.snapshot().streams.values().cloned().collect();
+    let mut is_complete = true;
     for stream in streams {
         let replaced = executor.replace_shards(&stream, marker.id).await;
-        replaced.with_context(|| format!("replace the shards of the stream {}", stream.name))?;
+        let context = || format!("replace the shards of the stream {}", stream.name);
+        is_complete &= replaced.with_context(context)?;
     }
-    Marker::remove(directory)?;
-    info!("restore complete");
+    if is_complete {
+        Marker::remove(directory)?;
+        info!("restore complete");
+    } else {
+        warn!("all shards are replaced, and the next start tries again to close the damaged logs");
+    }
     Ok(())
 }

@@ -22,11 +22,24 @@ const CONCURRENT_LOGS_MAX: usize = 64;
 impl Executor {
     /// Gives `stream` new open shards with the same hash key ranges. `restore` is the random ID of the restore. Nothing else may
     /// change the catalog or the logs meanwhile.
-    pub async fn replace_shards(&self, stream: &Stream, restore: u64) -> Result<(), TaskError> {
+    ///
+    /// Returns false if a log is damaged. Call it again after a repair, or the readers of that shard never reach its end.
+    pub async fn replace_shards(&self, stream: &Stream, restore: u64) -> Result<bool, TaskError> {
         // No client has a position in an internal stream.
         if stream.name.is_internal() || stream.status == StreamStatus::Deleting {
-            return Ok(());
+            return Ok(true);
         }
+        if !stream.lost_shards.iter().any(|it| it.restore == restore) {
+            self.update_catalog(stream, restore).await?;
+        }
+        let snapshot = self.catalog.snapshot();
+        match snapshot.still_serving(stream) {
+            Some(stream) => Ok(self.update_logs(stream).await?),
+            None => Ok(true),
+        }
+    }
+
+    async fn update_catalog(&self, stream: &Stream, restore: u64) -> Result<(), TaskError> {
         let (name, uid) = (stream.name.clone(), stream.uid);
         // After the backup, the shards of an unfinished creation or reshard have opened. They are replaced too.
         if let Some(task @ (Task::Activate { .. } | Task::Reshard)) =
@@ -49,11 +62,7 @@ impl Executor {
             last_arrivals: self.last_arrivals(stream).await?,
         };
         let committed = self.catalog.commit(change.into()).await;
-        let snapshot = committed.map_err(TaskError::Catalog)?;
-        if let Some(stream) = snapshot.still_serving(stream) {
-            self.update_logs(stream).await?;
-        }
-        Ok(())
+        committed.map(drop).map_err(TaskError::Catalog)
     }
 
     async fn last_arrivals(
@@ -72,23 +81,26 @@ impl Executor {
         Ok(arrivals)
     }
 
-    /// Brings each log to the phase that its shard has in the catalog.
-    async fn update_logs(&self, stream: &Stream) -> Result<(), LogsError> {
-        let shards: Vec<&Arc<Shard>> = stream.shards.values().collect();
+    /// Brings each log to the phase that its shard has in the catalog. Returns false if one is damaged.
+    async fn update_logs(&self, stream: &Stream) -> Result<bool, LogsError> {
+        // The children of a later reshard wait for their parents.
+        let opened = stream.shards.values().filter(|it| it.opened_at.is_some());
+        let shards: Vec<&Arc<Shard>> = opened.collect();
         let mut children = BTreeMap::<ShardId, Vec<ShardId>>::new();
         for shard in &shards {
             for parent in shard.parents() {
                 children.entry(parent).or_default().push(shard.id);
             }
         }
+        let mut is_complete = true;
         for shards in shards.chunks(CONCURRENT_LOGS_MAX) {
             let updates = shards.iter().map(|shard| {
                 let children = children.get(&shard.id).map_or(&[][..], Vec::as_slice);
                 self.update_log(stream, shard, children)
             });
-            try_join_all(updates).await?;
+            is_complete &= !try_join_all(updates).await?.contains(&false);
         }
-        Ok(())
+        Ok(is_complete)
     }
 
     async fn update_log(
@@ -96,11 +108,11 @@ impl Executor {
         stream: &Stream,
         shard: &Shard,
         children: &[ShardId],
-    ) -> Result<(), LogsError> {
+    ) -> Result<bool, LogsError> {
         let target = || ShardTarget::of(stream, shard);
         let Some(facts) = self.facts_unless_damaged(stream, shard).await? else {
             warn!(stream = %stream.name, shard = %shard.id, "the log of a restored shard is damaged, and reads of it fail");
-            return Ok(());
+            return Ok(false);
         };
         if facts.phase == ShardPhase::AwaitingActivation {
             // A shard opens no earlier than the last arrival in its parents.
@@ -110,7 +122,7 @@ impl Executor {
         if shard.status.is_closed() && facts.phase != ShardPhase::Closed {
             self.logs.close(target(), shard.epoch, children).await?;
         }
-        Ok(())
+        Ok(true)
     }
 
     /// `None` for a log that cannot be loaded. It must not keep the other shards from starting.

@@ -168,6 +168,8 @@ fn the_accounts_shard_limit_counts_all_streams() {
         })
     );
     catalog.create("c", 2);
+    // No quota applies to an internal stream.
+    catalog.create(crate::names::TABLES_STREAM, 1);
 }
 
 #[test]

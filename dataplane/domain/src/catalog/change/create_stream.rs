@@ -61,7 +61,10 @@ impl CreateStream {
             });
         }
         self.check_settings(edit, now)?;
-        self.check_quotas(edit)?;
+        // Consumers need their lease tables most when the account is full.
+        if !self.name.is_internal() {
+            self.check_quotas(edit)?;
+        }
         let mut stream = self.stream(edit.limits(), now);
         let deleted = &edit.snapshot.deleted;
         let created = deleted.unused_time(&self.name, now.minus(SHARD_HEAD_START));

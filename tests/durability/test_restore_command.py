@@ -254,6 +254,18 @@ def test_the_command_refuses_what_is_unsafe_and_never_changes_the_backup(server)
     assert contents(backup) == before
 
 
+def test_a_backup_that_no_server_would_open_is_not_copied(server):
+    kinesis = create(server)
+    # The fifth record is in the second segment.
+    for _ in range(5):
+        put(kinesis, bytes(1_000_000))
+    server.stop()
+    (server.data_dir / "log/0000000000000000.segment").unlink()
+    done = restore(server.data_dir, server.scratch / "restored")
+    assert (done.returncode, "check --repair" in done.stderr) == (1, True), done.stderr
+    assert not (server.scratch / "restored").exists()
+
+
 def test_a_damaged_shard_is_reported_and_replaced_and_ends_once_it_is_repaired(server):
     def overwrite(old: bytes, new: bytes) -> None:
         for path in (server.data_dir / "log").iterdir():

@@ -81,6 +81,7 @@ def test_after_a_repair_a_shard_accepts_puts_or_the_status_says_why_not(server, 
     assert subprocess.run([binary(), "check", server.data_dir, "--repair"], capture_output=True, timeout=60).returncode == 3
 
     kinesis = k.client(server.start())
+    k.eventually(lambda: problems(server, busy), what="the damage, before any read")
     assert put(server, busy, b"next") > numbers[-1]
     latest = kinesis.get_shard_iterator(
         StreamName=busy, ShardId=SHARD, ShardIteratorType="AFTER_SEQUENCE_NUMBER", StartingSequenceNumber=str(numbers[-1])

@@ -53,9 +53,10 @@ impl Faults {
     pub(crate) fn note_failed_start(&self, shard: ShardUid, error: &LogError) {
         if error.is_damage() {
             let problem = ServerProblem::error(
-                format!("The log is damaged, so it accepts no records ({error})."),
+                format!("The log is damaged, so it accepts no records and no reads ({error})."),
                 "Without the lost part, it could give a sequence number twice. If another pod has an intact replica, replace this \
-                 volume. Otherwise restore a backup, or delete the stream and create it again. `anabranch check` lists the damage.",
+                 volume. Otherwise restore an intact backup, or delete the stream and create it again. If the shard is closed, it is \
+                 enough to start the consumers at the first sequence number of a child. `anabranch check` lists the damage.",
             );
             self.note(shard, Kind::Unusable, error, problem);
         }

@@ -18,6 +18,7 @@ const ENTRIES_MAX: usize = 16;
 
 impl ShardRegistry {
     /// Reads both ends of every log on the disk. Changes nothing. Missing keys show in the status and in the log.
+    /// On a single server, so does damage.
     pub async fn check_keys(self: &Arc<Self>) {
         let mut next = Some(LogKey::new(ShardUid::from_bits(0), 0));
         while let Some(from) = next {
@@ -27,7 +28,7 @@ impl ShardRegistry {
         }
     }
 
-    /// Checks the first log from `from` on, and returns its shard. Blocks. Damage is left to the scrubber.
+    /// Checks the first log from `from` on, and returns its shard. Blocks.
     fn check_next_log(&self, from: LogKey) -> Option<ShardUid> {
         let rest = KeyRange::new(from.encode(), KeyRange::prefix([]).end());
         let (store, mut shard) = (self.store(), None);
@@ -41,7 +42,7 @@ impl ShardRegistry {
         };
         for order in [Order::Forward, Order::Backward] {
             let mut entries = 0;
-            let _ = store.scan(
+            let scanned = store.scan(
                 Family::Log,
                 &LogKey::all(shard),
                 order,
@@ -58,6 +59,12 @@ impl ShardRegistry {
                     }
                 },
             );
+            // On a shard pod, the scrubber first asks the other replicas for a copy.
+            if let Err(error) = scanned
+                && self.is_single_server()
+            {
+                self.faults().note_failed_read(shard, &error.into());
+            }
         }
         Some(shard)
     }

@@ -472,6 +472,10 @@ impl ShardRegistry {
         self.shared.keys()
     }
 
+    pub(crate) fn is_single_server(&self) -> bool {
+        self.settings.peers.is_none()
+    }
+
     pub(crate) fn faults(&self) -> &Faults {
         &self.shared.faults
     }

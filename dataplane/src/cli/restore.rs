@@ -48,6 +48,7 @@ fn verify_and_copy(args: &RestoreArgs) -> anyhow::Result<Report> {
     // Its lock keeps servers out of the backup until the copy is complete.
     let mut backup =
         Inspection::read_only(source, &RocksOptions::default()).with_context(checking)?;
+    backup.check_segments().with_context(checking)?;
     let report = check::inspect(&mut backup).with_context(checking)?;
     restore::copy(source, target, Marker::new(&SystemEntropy::new()))?;
     Ok(report)

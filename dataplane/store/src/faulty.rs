@@ -95,7 +95,7 @@ impl Store for FaultyStore {
     fn submit(&self, set: WriteSet, done: CommitCallback) {
         match self.mode() {
             DiskMode::Normal | DiskMode::LowSpace | DiskMode::FailsScans => {
-                self.inner.submit(set, done)
+                self.inner.submit(set, done);
             }
             DiskMode::FailsBeforeWrite => done(Err(Self::error())),
             DiskMode::FailsAfterWrite => self

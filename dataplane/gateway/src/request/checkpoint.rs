@@ -142,8 +142,8 @@ pub(crate) async fn ordinal_of(
         ordinal = lookup.resolve(number, is_after).await?;
     }
     ordinal.ok_or_else(|| {
-        let because = " because the shard has no such record. If the stream was restored from a backup, start at \
-                       the time of the backup with AT_TIMESTAMP";
+        let because = " because the shard has no such record. If the stream was restored from a backup, start \
+                       this shard again at TRIM_HORIZON, and keep the checkpoints of the others";
         position::invalid_number(number.text().as_str(), context, because)
     })
 }

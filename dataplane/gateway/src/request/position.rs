@@ -243,7 +243,7 @@ pub(crate) fn missing_shard(stream: &Stream, shard: ShardId, account: &str) -> A
     // The Kinesis Client Library takes `ResourceNotFoundException` for the end of the shard, and reports nothing.
     invalid_argument(format!(
         "Shard {shard} in stream {} under account {account} does not exist, because the stream was restored from an \
-         earlier backup. Start at the time of the backup with AT_TIMESTAMP.",
+         earlier backup. Delete this checkpoint, and start the shards without one at TRIM_HORIZON.",
         stream.name
     ))
 }

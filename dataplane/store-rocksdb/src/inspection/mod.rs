@@ -140,6 +140,14 @@ impl Inspection {
         }
     }
 
+    /// Fails if [`Inspection::open`] would, because a segment with records is lost.
+    pub fn check_segments(&self) -> Result<(), StoreError> {
+        match &self.found {
+            Found::Current(survey) => survey.lost_segments().next().map_or(Ok(()), Err),
+            Found::One(_) | Found::Switching => Ok(()),
+        }
+    }
+
     /// Opens the store, after a migration if it needs one. Corrects the findings that cost no data.
     pub fn open(self) -> Result<RocksStore, StoreError> {
         let Self {

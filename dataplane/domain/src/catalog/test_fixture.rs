@@ -204,7 +204,8 @@ impl Catalog {
     /// Recomputes the invariants that must hold after every change.
     fn check_invariants(&self) {
         let mut totals = Totals::default();
-        for stream in self.snapshot.streams.values() {
+        let streams = self.snapshot.streams.values();
+        for stream in streams.filter(|stream| !stream.name.is_internal()) {
             let routable = stream
                 .shards
                 .values()

@@ -12,7 +12,8 @@ if [ ! -e "$modules/.complete" ]; then
   cp package.json package-lock.json "$modules/"
   # It compiles C++. Without the folder of the headers, it would download them.
   headers=$(node --print 'path.resolve(process.execPath, "../..")')
-  (cd "$modules" && npm_config_nodedir=$headers npm ci --silent --no-audit --no-fund >&2)
+  # conda-forge has the headers of libuv beside those of Node.js, not among them.
+  (cd "$modules" && CPATH=$headers/include npm_config_nodedir=$headers npm ci --silent --no-audit --no-fund >&2)
   touch "$modules/.complete"
 fi
 echo "env _HANDLER=index.handler LAMBDA_TASK_ROOT=$PWD $(command -v node) $modules/node_modules/aws-lambda-ric/index.mjs"

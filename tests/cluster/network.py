@@ -72,8 +72,9 @@ def _connect(state: State, node: Node) -> None:
 
 
 def pull_cable(state: State, node: Node) -> None:
+    # First, or all Services are cut off with the node, for as long as these commands take on a busy machine.
+    route_services(state, avoid=node)
     _in(switch_namespace(state), "link", "set", node.name, "down")
-    route_services(state)
 
 
 def plug_cable(state: State, node: Node) -> None:
@@ -86,10 +87,13 @@ def plugged(state: State, node: Node) -> bool:
     return "UP" in json.loads(shown)[0]["flags"]
 
 
-def route_services(state: State) -> None:
-    """Services go through the first node that can be reached."""
-    for node in state.nodes:
-        if plugged(state, node):
+def route_services(state: State, avoid: Node | None = None) -> None:
+    """Services stay with their node while it can be reached: a move ends all connections, and a node that was just plugged in
+    does not pass packets yet."""
+    routes = json.loads(_in(switch_namespace(state), "-json", "route", "show", state.addresses.services, capture=True) or "[]")
+    current = [route.get("gateway") for route in routes]
+    for node in sorted(state.nodes, key=lambda it: state.addresses.node(it.index) not in current):
+        if (avoid is None or node.name != avoid.name) and plugged(state, node):
             via = state.addresses.node(node.index)
             _in(switch_namespace(state), "route", "replace", state.addresses.services, "via", via)
             return

@@ -30,6 +30,7 @@ ZERO = {
     "AnabranchStorageLow",
     "AnabranchDiskCorruption",
     "AnabranchClockWrong",
+    "AnabranchConsumerLagUnknown",
     "AnabranchPrometheusUnavailable",
 }
 

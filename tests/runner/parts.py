@@ -79,6 +79,9 @@ def check(name: str, command: str, *inputs: str, needs: tuple[str, ...] = ()) ->
 #: It compares the whole machine before and after, so it runs in `cluster-faults` only.
 SECOND_CLUSTER = "cluster/test_cluster.py::test_second_cluster_comes_up_beside_and_leaves_nothing_behind"
 
+#: It compiles RocksDB and all crates from nothing, which would keep the other parts of its lane waiting for an hour.
+CARGO_INSTALL = "install/test_cargo.py::test_cargo_install_from_git"
+
 PARTS = (
     check("format", "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
     check("format-python", "tools/setup/ruff.sh", "*.py", "ruff.toml", "tests/requirements.txt", needs=("python",)),
@@ -126,7 +129,7 @@ PARTS = (
     Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT),
     Part(
         "dist",
-        f"tools/setup/packages.sh cluster && {RELEASE_BINARY} tools/setup/pytest.sh 2 packages",
+        f"tools/setup/packages.sh cluster && {RELEASE_BINARY} tools/setup/pytest.sh 2 packages --ignore packages/test_arm64.py",
         Lane.WAITING,
         (*PACKAGED, *HARNESS, "tests/packages", "tools/dist", "tools/image"),
         ("python", "release"),
@@ -150,7 +153,7 @@ PARTS = (
     ),
     Part(
         "install",
-        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 install",
+        f"tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 install --deselect {CARGO_INSTALL}",
         Lane.WAITING,
         (*PACKAGED, *HARNESS, "*Cargo.toml", "Dockerfile", ".dockerignore", "Makefile", "README.md", "docs", "tests/install"),
         BUILT,
@@ -187,6 +190,20 @@ PARTS = (
         "ANABRANCH_FUZZ_SECONDS=60 tools/setup/cargo.sh test --locked --workspace --no-fail-fast fuzz_ -- --test-threads=1",
         inputs=WORKSPACE,
         needs=("rocksdb",),
+        nightly=True,
+    ),
+    Part(
+        "cargo-install",
+        f"tools/setup/pytest.sh 0 {CARGO_INSTALL}",
+        inputs=(*PACKAGED, *HARNESS, "*Cargo.toml", "tests/install"),
+        needs=("python",),
+        nightly=True,
+    ),
+    Part(
+        "arm64",
+        "tools/setup/pytest.sh 0 packages/test_arm64.py",
+        inputs=(*PACKAGED, *HARNESS, "tests/packages", "tools/dist"),
+        needs=("python",),
         nightly=True,
     ),
     # The tests' own Kubernetes: what a fault does to it, and that it leaves nothing behind on the machine.

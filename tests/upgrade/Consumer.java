@@ -7,6 +7,7 @@ import software.amazon.kinesis.common.InitialPositionInStreamExtended;
 import software.amazon.kinesis.common.KinesisClientUtil;
 import software.amazon.kinesis.coordinator.Scheduler;
 import software.amazon.kinesis.exceptions.KinesisClientLibException;
+import software.amazon.kinesis.exceptions.KinesisClientLibRetryableException;
 import software.amazon.kinesis.leases.LeaseManagementConfig;
 import software.amazon.kinesis.lifecycle.events.InitializationInput;
 import software.amazon.kinesis.lifecycle.events.LeaseLostInput;
@@ -52,7 +53,8 @@ public final class Consumer implements ShardRecordProcessor {
         String outcome = "checkpointed";
         try {
             input.checkpointer().checkpoint();
-        } catch (KinesisClientLibException failure) {
+        } catch (KinesisClientLibException | KinesisClientLibRetryableException failure) {
+            // The tables have one replica, which the upgrade restarts. The KCL skips a batch whose processor throws.
             failure.printStackTrace();
             outcome = "processed";
         }

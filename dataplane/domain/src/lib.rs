@@ -25,6 +25,7 @@
 //! | Which shards are parents, children or neighbours? | [`lineage`] |
 //! | What is the next step of a split or merge? | [`reshard`] |
 //! | How many shards should a stream have, with which boundaries? | [`autoscale`] |
+//! | How much load does a shard have now? | [`load_meter`] |
 //! | How is a shard's traffic distributed over its hash keys? | [`load_sketch`] |
 //! | How much traffic did a shard have in the last days? | [`load_history`] |
 //! | Which limits apply? | [`quota`], [`throttle`] |
@@ -45,6 +46,7 @@ pub mod iterator;
 pub mod lineage;
 mod load_counts;
 pub mod load_history;
+pub mod load_meter;
 pub mod load_sketch;
 pub mod names;
 pub mod quota;

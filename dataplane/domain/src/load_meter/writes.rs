@@ -1,0 +1,151 @@
+//! The writes of the last seconds, and their peaks.
+
+use std::collections::VecDeque;
+use std::ops::AddAssign;
+use std::time::Duration;
+
+use super::{LoadReport, PEAK_WINDOW, RATE_WINDOW};
+use crate::Timestamp;
+
+/// Records within this time are counted together.
+const SLOT: Duration = Duration::from_millis(200);
+/// The longest burst that counts as a peak. Longer ones show in the mean.
+const BURST_MAX: Duration = Duration::from_secs(8);
+/// One peak is kept for each such period.
+const PEAK_PERIOD: Duration = Duration::from_secs(5);
+/// A later peak of this fraction of the highest gives the report its age.
+const NEAR: f64 = 0.9;
+
+/// What records take of each write limit, in seconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Cost {
+    pub(super) bytes: f64,
+    pub(super) records: f64,
+}
+
+impl Cost {
+    fn times(self, factor: f64) -> Self {
+        Self {
+            bytes: self.bytes * factor,
+            records: self.records * factor,
+        }
+    }
+
+    fn highest(self) -> f64 {
+        self.bytes.max(self.records)
+    }
+}
+
+impl AddAssign for Cost {
+    fn add_assign(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.records += other.records;
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    first_at: Timestamp,
+    last_at: Timestamp,
+    new: Cost,
+    /// `new`, with at most one second for a record: a full token bucket admits a record of any size.
+    burst: Cost,
+    accepted: Cost,
+    throttled: Cost,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Peak {
+    load: f64,
+    at: Timestamp,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Writes {
+    /// Oldest first. The last one is not in `peaks` yet.
+    slots: VecDeque<Slot>,
+    peaks: VecDeque<Peak>,
+}
+
+impl Writes {
+    /// `new` is the fraction of the record that counts as new load.
+    pub(super) fn add(&mut self, cost: Cost, new: f64, is_admitted: bool, now: Timestamp) {
+        let is_current = |slot: &Slot| now.saturating_since(slot.first_at) < SLOT;
+        if !self.slots.back().is_some_and(is_current) {
+            self.start_slot(now);
+        }
+        let slot = self.slots.back_mut().expect("a slot was started");
+        slot.last_at = slot.last_at.max(now);
+        slot.new += cost.times(new);
+        let bytes = cost.bytes.min(1.0);
+        slot.burst += Cost { bytes, ..cost }.times(new);
+        if is_admitted {
+            slot.accepted += cost;
+        } else {
+            slot.throttled += cost;
+        }
+    }
+
+    fn start_slot(&mut self, now: Timestamp) {
+        if let Some(peak) = self.newest_peak() {
+            let period = |peak: &Peak| peak.at.as_secs() / PEAK_PERIOD.as_secs();
+            match self.peaks.back_mut() {
+                Some(last) if period(last) != period(&peak) => self.peaks.push_back(peak),
+                Some(last) if last.load <= peak.load => *last = peak,
+                Some(_) => {}
+                None => self.peaks.push_back(peak),
+            }
+        }
+        self.peaks
+            .retain(|peak| now.saturating_since(peak.at) <= PEAK_WINDOW);
+        let is_old = |slot: &Slot| now.saturating_since(slot.first_at) > BURST_MAX;
+        while self.slots.front().is_some_and(is_old) {
+            self.slots.pop_front();
+        }
+        self.slots.push_back(Slot {
+            first_at: now,
+            last_at: now,
+            new: Cost::default(),
+            burst: Cost::default(),
+            accepted: Cost::default(),
+            throttled: Cost::default(),
+        });
+    }
+
+    /// The limit that the bursts up to the newest record need. Within `t` seconds, a token bucket admits `1 + t` seconds'
+    /// worth.
+    fn newest_peak(&self) -> Option<Peak> {
+        let at = self.slots.back()?.last_at;
+        let (mut sum, mut load) = (Cost::default(), 0.0_f64);
+        for slot in self.slots.iter().rev() {
+            sum += slot.burst;
+            let secs = at.saturating_since(slot.first_at).as_secs_f64();
+            load = load.max(sum.highest() / (1.0 + secs));
+        }
+        Some(Peak { load, at })
+    }
+
+    pub(super) fn report(&self, now: Timestamp) -> LoadReport {
+        let rate = |of: fn(&Slot) -> Cost| {
+            let mut sum = Cost::default();
+            let slots = self.slots.iter().rev();
+            for slot in slots.take_while(|it| now.saturating_since(it.first_at) < RATE_WINDOW) {
+                sum += of(slot);
+            }
+            sum.highest() / RATE_WINDOW.as_secs_f64()
+        };
+        let peaks = self.peaks.iter().copied().chain(self.newest_peak());
+        let peaks = peaks.filter(|peak| now.saturating_since(peak.at) <= PEAK_WINDOW);
+        let peak = peaks.clone().map(|it| it.load).fold(0.0, f64::max);
+        let near = peaks.filter(|it| it.load >= NEAR * peak).map(|it| it.at);
+        let age = near.max().map(|at| now.saturating_since(at));
+        LoadReport {
+            load: rate(|slot| slot.new),
+            accepted: rate(|slot| slot.accepted),
+            throttled: rate(|slot| slot.throttled),
+            peak,
+            peak_age_secs: age.unwrap_or_default().as_secs_f64(),
+            ..LoadReport::IDLE
+        }
+    }
+}

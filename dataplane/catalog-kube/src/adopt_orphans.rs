@@ -13,7 +13,7 @@ use anabranch_domain::catalog::{
     Account, Reshard, ReshardKind, ReshardStatus, RunningOperation, Shard, Snapshot, Stream,
 };
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{HashKey, HashKeyRange, PodName, ShardId, ShardUid, StreamName, Timestamp};
+use anabranch_domain::{PodName, ShardUid, StreamName, Timestamp};
 use kube::ResourceExt as _;
 use serde_json::json;
 use tracing::info;
@@ -191,19 +191,21 @@ fn resumed_reshard(
     object: &str,
     running_operations: Vec<RunningOperation>,
 ) -> [Write; 2] {
-    let range_of = |id: &ShardId| stream.shards.get(id).map(|shard| shard.range);
     let first = &running_operations[0];
-    let kind = match (&first.parents[..], &first.children[..]) {
+    let children = first.children.iter().filter_map(|id| stream.shards.get(id));
+    let cuts: Vec<_> = children.skip(1).map(|it| it.range.start()).collect();
+    let kind = match (&first.parents[..], &cuts[..]) {
         ([left, right], _) => ReshardKind::Merge {
             shard: *left,
             adjacent: *right,
         },
-        (parents, children) => ReshardKind::Split {
-            shard: parents[0],
-            new_starting_hash_key: children
-                .last()
-                .and_then(range_of)
-                .map_or(HashKey::MIN, HashKeyRange::start),
+        ([shard], [cut]) => ReshardKind::Split {
+            shard: *shard,
+            new_starting_hash_key: *cut,
+        },
+        _ => ReshardKind::Boundaries {
+            added: cuts,
+            removed: Vec::new(),
         },
     };
     let reshard = Reshard {

@@ -184,9 +184,16 @@ fn shards(objects: &Objects, stream: &str, phase: StreamPhase) -> Result<Shards,
     };
     let running = complete.into_iter().filter(is_running).collect();
     let is_stream_open = phase != StreamPhase::Creating;
+    let mut children = BTreeMap::<ShardId, Vec<&Shard>>::new();
+    for member in members.values() {
+        for parent in member.shard.parents() {
+            children.entry(parent).or_default().push(&member.shard);
+        }
+    }
     let visible = members.values().map(|member| {
         let shard = &member.shard;
-        let status = status(&members, member, is_stream_open);
+        let children = children.get(&shard.id).map_or(&[][..], Vec::as_slice);
+        let status = status(&members, member, children, is_stream_open);
         let opened_at = if status == ShardStatus::Creating {
             None
         } else {
@@ -342,16 +349,14 @@ fn joined(ranges: impl Iterator<Item = Option<HashKeyRange>>) -> Option<HashKeyR
 fn status(
     members: &BTreeMap<ShardId, ParsedShard>,
     member: &ParsedShard,
+    children: &[&Shard],
     is_stream_open: bool,
 ) -> ShardStatus {
     let shard = &member.shard;
-    let mut children = members
-        .values()
-        .filter(|child| child.shard.parents().any(|id| id == shard.id));
     if let Some((ending, closed_at)) = member.closed {
         // In a merge, the parent that closes first remains `Sealing`, and keeps its hash keys, until the other one
         // closes too.
-        return if children.any(|child| awaits_parents(members, &child.shard)) {
+        return if children.iter().any(|child| awaits_parents(members, child)) {
             ShardStatus::Sealing
         } else {
             ShardStatus::Closed { ending, closed_at }
@@ -359,10 +364,10 @@ fn status(
     }
     if awaits_parents(members, shard) || (shard.parent.is_none() && !is_stream_open) {
         ShardStatus::Creating
-    } else if children.next().is_some() {
-        ShardStatus::Sealing
-    } else {
+    } else if children.is_empty() {
         ShardStatus::Open
+    } else {
+        ShardStatus::Sealing
     }
 }
 
@@ -437,8 +442,10 @@ pub(crate) fn reshard_kind(object: &anabranch_crds::Reshard) -> Option<ReshardKi
         });
     }
     if let Some(boundaries) = &spec.boundaries {
+        // A user may list the keys in any order, and more than once.
         let keys = |texts: &[String]| -> Option<Vec<HashKey>> {
-            texts.iter().map(|text| text.parse().ok()).collect()
+            let keys: Option<BTreeSet<_>> = texts.iter().map(|text| text.parse().ok()).collect();
+            keys.map(Vec::from_iter)
         };
         return Some(ReshardKind::Boundaries {
             added: keys(&boundaries.add)?,

@@ -7,11 +7,12 @@ use anabranch_crds::{DataStream, Reshard, Shard, StreamConsumer};
 use anabranch_domain::catalog::{
     Account, AddTags, BeginOperations, Change, ConsumerBecameActive, CreateStream,
     FinishOperations, FinishedOperation, IncreaseRetention, NewOperation, RegisterConsumer,
-    Resource, ScaleStream, ShardStatus, Snapshot, Stream, StreamBecameActive, StreamMode,
+    Resource, ScaleStream, SetShardBoundaries, ShardStatus, Snapshot, Stream, StreamBecameActive,
+    StreamMode,
 };
 use anabranch_domain::quota::Limits;
 use anabranch_domain::reshard::next_operations;
-use anabranch_domain::{ShardUid, StreamName, StreamUid, Timestamp};
+use anabranch_domain::{HashKey, ShardUid, StreamName, StreamUid, Timestamp};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -243,8 +244,8 @@ impl TestCatalog {
         }
         let next = next_operations(self.stream(), &reshard);
         let operations = next.into_iter().map(|operation| NewOperation {
-            operation,
             child_uids: (0..operation.child_count()).map(|_| self.uid()).collect(),
+            operation,
         });
         let operations: Vec<_> = operations.collect();
         if operations.is_empty() {
@@ -265,6 +266,17 @@ impl TestCatalog {
         };
         self.commit(change, Role::Operator, writes_max);
         true
+    }
+
+    fn split_into_sixteen(&mut self) {
+        let change = SetShardBoundaries {
+            stream: Self::name(),
+            added: (1..16).map(|part| HashKey::new(part << 124)).collect(),
+            removed: Vec::new(),
+            decided_on: None,
+            reason: "a test".to_owned(),
+        };
+        self.commit(change, Role::Operator, usize::MAX);
     }
 
     fn scale(&mut self, target: u32) {
@@ -330,6 +342,37 @@ fn a_reshard_reaches_its_target_shard_count() {
             assert!(child.created > parent.created, "{} {}", parent.id, child.id);
         }
     }
+}
+
+#[test]
+fn a_split_into_sixteen_survives_a_crash_after_each_write() {
+    // Each step has two writes for each child, and a few for the parent, the reshard and the stream.
+    for writes_max in 0..2 * 16 + 4 {
+        let mut catalog = TestCatalog::new(1);
+        catalog.split_into_sixteen();
+        catalog.step(writes_max);
+        catalog.step(writes_max);
+        while catalog.step(usize::MAX) {}
+        assert_eq!(catalog.stream().open_shard_count(), 16);
+        assert_eq!(catalog.stream().shards.len(), 17, "one generation");
+    }
+}
+
+#[test]
+fn the_boundaries_of_a_reshard_may_have_any_order() {
+    let mut catalog = TestCatalog::new(1);
+    catalog.split_into_sixteen();
+    catalog.server.write(&Write {
+        kind: Kind::Reshard,
+        name: "clicks-0".to_owned(),
+        stream: "clicks".to_owned(),
+        verb: Verb::Patch(json!({ "spec": { "boundaries": { "add": ["9", "10", "5", "9"] } } })),
+    });
+    catalog.refresh();
+    while catalog.step(usize::MAX) {}
+    let open = catalog.stream().open_shards.iter();
+    let starts: Vec<_> = open.map(|(range, _)| range.start().value()).collect();
+    assert_eq!(starts, [0, 5, 9, 10]);
 }
 
 #[test]

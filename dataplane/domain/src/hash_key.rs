@@ -174,6 +174,19 @@ impl HashKeyRange {
         ))
     }
 
+    /// The parts between the keys. `None` unless the keys ascend, and [`Self::split_at`] accepts each.
+    pub fn split_at_each(self, starting_hash_keys: &[HashKey]) -> Option<Vec<Self>> {
+        let mut parts = Vec::with_capacity(starting_hash_keys.len() + 1);
+        let mut rest = self;
+        for key in starting_hash_keys {
+            let (part, after) = rest.split_at(*key)?;
+            parts.push(part);
+            rest = after;
+        }
+        parts.push(rest);
+        Some(parts)
+    }
+
     /// Merges this range with the one directly after it; `None` if `next` is not directly after it.
     pub fn join(self, next: Self) -> Option<Self> {
         self.is_directly_before(next).then_some(Self {

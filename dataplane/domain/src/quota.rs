@@ -36,6 +36,11 @@ pub const RESHARD_HISTORY_MAX: usize = 32;
 /// Concurrent splits and merges per stream. Our own limit: high enough to double 64 shards in a few rounds, and low
 /// enough that only few puts of a stream wait at any time.
 pub const RESHARD_OPERATIONS_AT_ONCE_MAX: usize = 16;
+/// Children of one split. Our own limit (ADR 18): AWS's splits have two.
+pub const SPLIT_CHILDREN_MAX: usize = 16;
+/// Children of all concurrent operations of a stream. Puts to a closed parent wait while the catalog opens the children,
+/// and Kubernetes takes two writes for each.
+pub const RESHARD_CHILDREN_AT_ONCE_MAX: usize = 2 * SPLIT_CHILDREN_MAX;
 
 /// Open shards of a stream whatever [`Limits`] says, and of an account without a limit. Each shard needs memory. It is the
 /// highest `ShardCount` in the service model.

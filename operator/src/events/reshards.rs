@@ -103,6 +103,10 @@ fn operation(started: &RunningOperation) -> (&'static str, String) {
 }
 
 fn ids(shards: &[anabranch_domain::ShardId]) -> String {
+    // The children of a split have consecutive IDs.
+    if let [first, _, .., last] = shards {
+        return format!("{} shards ({first} to {last})", shards.len());
+    }
     let ids: Vec<_> = shards.iter().map(ToString::to_string).collect();
     ids.join(" and ")
 }

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Change, MergeShards, ShardStatus, SplitShard};
-use anabranch_domain::{HashKey, PodName};
+use anabranch_domain::PodName;
+use anabranch_domain::catalog::{Change, MergeShards, ShardStatus};
 use turmoil::Sim;
 
 use crate::catalog::CatalogView;
@@ -16,7 +16,7 @@ use crate::gateway::GatewayHost;
 use crate::pod::PodHost;
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::SharedState;
-use crate::trace;
+use crate::{splits, trace};
 
 pub(crate) const OPERATOR: &str = "operator";
 
@@ -551,13 +551,7 @@ impl Faults {
             return;
         }
         let shard = self.random.pick(&open);
-        let middle = shard.range.start().value() + shard.range.span() / 2;
-        self.change(&Change::from(SplitShard {
-            stream: stream.name.clone(),
-            shard: shard.id,
-            new_starting_hash_key: HashKey::new(middle),
-            reason: "the simulation".to_owned(),
-        }));
+        self.change(&splits::split(&stream, shard));
     }
 
     fn merge(&mut self) {

@@ -21,6 +21,7 @@ mod pod;
 mod run;
 mod seeded_random;
 mod shared_state;
+mod splits;
 mod trace;
 
 use std::path::Path;

@@ -196,10 +196,10 @@ impl Executor {
     ) -> Result<(), ReshardError> {
         pass(failpoints::BEFORE_BEGIN)?;
         let new = |operation: Operation| NewOperation {
-            operation,
             child_uids: (0..operation.child_count())
                 .map(|_| ShardUid::from_bits(self.entropy.random_u128()))
                 .collect(),
+            operation,
         };
         let change = BeginOperations {
             stream: round.stream.name.clone(),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use anabranch_domain::catalog::{
-    Account, Change, CreateStream, MergeShards, ScaleStream, Shard, Snapshot, SplitShard, Stream,
-    StreamBecameActive, StreamMode, StreamStatus,
+    Account, Change, CreateStream, MergeShards, ScaleStream, SetShardBoundaries, Shard, Snapshot,
+    SplitShard, Stream, StreamBecameActive, StreamMode, StreamStatus,
 };
 use anabranch_domain::quota::Limits;
 use anabranch_domain::reshard::ShardFacts;
@@ -375,6 +375,18 @@ async fn a_split_survives_a_crash_at_every_step() {
         reason: "test".into(),
     };
     survives_every_crash(|| split().into(), 2, 3).await;
+}
+
+#[tokio::test]
+async fn a_split_into_sixteen_survives_a_crash_at_every_step() {
+    let split = || SetShardBoundaries {
+        stream: name(),
+        added: (1..16).map(|part| HashKey::new(part << 124)).collect(),
+        removed: Vec::new(),
+        decided_on: None,
+        reason: "test".into(),
+    };
+    survives_every_crash(|| split().into(), 1, 16).await;
 }
 
 #[tokio::test]

@@ -134,8 +134,8 @@ impl Catalog {
         let reshard = before.running_reshard().unwrap();
         let possible = next_operations(&before, reshard);
         let operations = possible.into_iter().map(|operation| NewOperation {
-            operation,
             child_uids: self.uids(operation.child_count()),
+            operation,
         });
         let operations = operations.collect();
         let begin = BeginOperations {

@@ -4,17 +4,17 @@ use std::num::NonZeroU32;
 
 use super::{boundaries, uniform};
 use crate::catalog::{Reshard, ReshardKind, ReshardStatus, ShardStatus, Stream};
-use crate::quota::{OPEN_SHARDS_MAX, RESHARD_OPERATIONS_AT_ONCE_MAX};
+use crate::quota::{OPEN_SHARDS_MAX, RESHARD_CHILDREN_AT_ONCE_MAX, RESHARD_OPERATIONS_AT_ONCE_MAX};
 use crate::{HashKey, ShardId};
 
 /// A split or merge of open shards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Splits one shard in two.
+    /// Splits one shard into two or more.
     Split {
         shard: ShardId,
-        /// The first hash key of the second child.
-        at: HashKey,
+        /// The first hash keys of all children but the first, in ascending order.
+        at: Vec<HashKey>,
     },
     /// Merges two adjacent shards.
     Merge {
@@ -26,9 +26,17 @@ pub enum Operation {
 }
 
 impl Operation {
+    /// Splits a shard in two, as AWS does. `at` is the first hash key of the second child.
+    pub fn split_in_two(shard: ShardId, at: HashKey) -> Self {
+        Self::Split {
+            shard,
+            at: vec![at],
+        }
+    }
+
     /// The shards that the operation closes, in the order of their hash keys.
-    pub fn parents(self) -> impl Iterator<Item = ShardId> {
-        let (first, second) = match self {
+    pub fn parents(&self) -> impl Iterator<Item = ShardId> + use<> {
+        let (first, second) = match *self {
             Self::Split { shard, .. } => (shard, None),
             Self::Merge { left, right } => (left, Some(right)),
         };
@@ -36,15 +44,15 @@ impl Operation {
     }
 
     /// The number of shards that the operation creates.
-    pub const fn child_count(self) -> usize {
+    pub const fn child_count(&self) -> usize {
         match self {
-            Self::Split { .. } => 2,
+            Self::Split { at, .. } => at.len() + 1,
             Self::Merge { .. } => 1,
         }
     }
 
-    pub(crate) const fn first_shard(self) -> ShardId {
-        match self {
+    pub(crate) const fn first_shard(&self) -> ShardId {
+        match *self {
             Self::Split { shard, .. } => shard,
             Self::Merge { left, .. } => left,
         }
@@ -56,25 +64,14 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
     if matches!(reshard.status, ReshardStatus::Done { .. }) {
         return Vec::new();
     }
-    let capacity = RESHARD_OPERATIONS_AT_ONCE_MAX.saturating_sub(reshard.running.len());
     let is_untouched = reshard.running.is_empty() && reshard.operations_done == 0;
-    let is_free = |id: ShardId| {
-        stream
-            .shards
-            .get(&id)
-            .is_some_and(|it| it.status == ShardStatus::Open)
-    };
     match &reshard.kind {
         &ReshardKind::Split {
             shard,
             new_starting_hash_key,
         } => {
-            let split = Operation::Split {
-                shard,
-                at: new_starting_hash_key,
-            };
             if is_untouched {
-                vec![split]
+                vec![Operation::split_in_two(shard, new_starting_hash_key)]
             } else {
                 Vec::new()
             }
@@ -97,19 +94,33 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
                 return Vec::new();
             };
             let shards: Vec<_> = stream.open_shards.iter().collect();
-            let operations = uniform::operations(&shards, target);
-            operations
-                .filter(|operation| operation.parents().all(is_free))
-                .take(capacity)
-                .collect()
+            startable(stream, reshard, uniform::operations(&shards, target))
         }
         ReshardKind::Boundaries { added, removed } => {
             let shards: Vec<_> = stream.open_shards.iter().collect();
             let operations = boundaries::operations(&shards, added, removed).into_iter();
-            operations
-                .filter(|operation| operation.parents().all(is_free))
-                .take(capacity)
-                .collect()
+            startable(stream, reshard, operations)
         }
     }
+}
+
+/// The first operations whose parents are in no running one, within the limits on concurrent operations.
+fn startable(
+    stream: &Stream,
+    reshard: &Reshard,
+    operations: impl Iterator<Item = Operation>,
+) -> Vec<Operation> {
+    let is_free = |id: ShardId| {
+        let shard = stream.shards.get(&id);
+        shard.is_some_and(|it| it.status == ShardStatus::Open)
+    };
+    let mut children: usize = reshard.running.iter().map(|it| it.children.len()).sum();
+    operations
+        .filter(|operation| operation.parents().all(is_free))
+        .take(RESHARD_OPERATIONS_AT_ONCE_MAX.saturating_sub(reshard.running.len()))
+        .take_while(|operation| {
+            children += operation.child_count();
+            children <= RESHARD_CHILDREN_AT_ONCE_MAX
+        })
+        .collect()
 }

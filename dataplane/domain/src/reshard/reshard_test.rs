@@ -3,16 +3,21 @@
 //! grow.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::*;
 use crate::catalog::test_fixture::{Catalog, name};
-use crate::catalog::{BeginOperations, FinishOperations, NewOperation, ShardStatus};
-use crate::quota::{Limits, RESHARD_OPERATIONS_AT_ONCE_MAX};
+use crate::catalog::{
+    BeginOperations, FinishOperations, NewOperation, SetShardBoundaries, ShardStatus,
+};
+use crate::quota::{Limits, RESHARD_CHILDREN_AT_ONCE_MAX, RESHARD_OPERATIONS_AT_ONCE_MAX};
 use crate::shard_state::Applied;
-use crate::{HashKey, SequenceNumber, ShardCommand, ShardPhase, ShardState, ShardUid};
+use crate::{
+    HashKey, HashKeyRange, SequenceNumber, ShardCommand, ShardPhase, ShardState, ShardUid,
+};
 
 /// A catalog, the shards' logs, and the acknowledged records of each key.
 struct Simulation {
@@ -34,6 +39,29 @@ impl Simulation {
             logs,
             acknowledged: BTreeMap::new(),
         }
+    }
+
+    /// Starts a change of boundaries that ends with `target` shards of equal size.
+    fn begin_boundaries(&mut self, target: u32) {
+        let starts = |ranges: Vec<HashKeyRange>| -> Vec<_> {
+            ranges.into_iter().map(HashKeyRange::start).collect()
+        };
+        let even = HashKeyRange::ALL.even_split(NonZeroU32::new(target).unwrap());
+        let (before, after) = (starts(self.catalog.ranges("s")), starts(even.unwrap()));
+        let without = |keys: &[HashKey], others: &[HashKey]| {
+            keys.iter()
+                .copied()
+                .filter(|key| !others.contains(key))
+                .collect()
+        };
+        let change = SetShardBoundaries {
+            stream: name("s"),
+            added: without(&after, &before),
+            removed: without(&before, &after),
+            decided_on: None,
+            reason: "test".to_owned(),
+        };
+        self.catalog.apply(change).unwrap();
     }
 
     fn steps(&self) -> Vec<Step> {
@@ -95,7 +123,7 @@ impl Simulation {
         let stream = self.catalog.stream("s");
         let (uid, reshard) = (stream.uid, stream.reshards.get_max().unwrap().0);
         let with_uids = operations.iter().map(|operation| NewOperation {
-            operation: *operation,
+            operation: operation.clone(),
             child_uids: self.catalog.uids(operation.child_count()),
         });
         let operations = with_uids.collect();
@@ -173,10 +201,14 @@ proptest! {
 
     #[test]
     fn a_reshard_completes_despite_any_failures(
-        shard_count in 1_u32..6, target in 1_u32..12, events in prop::collection::vec(any_event(), 0..80),
+        shard_count in 1_u32..6, target in 1_u32..24, is_uniform: bool, events in prop::collection::vec(any_event(), 0..160),
     ) {
         let mut simulation = Simulation::new(shard_count);
-        simulation.catalog.begin_scaling("s", target);
+        if is_uniform {
+            simulation.catalog.begin_scaling("s", target);
+        } else {
+            simulation.begin_boundaries(target);
+        }
         let mut plans = vec![simulation.steps()];
         for event in events {
             match event {
@@ -249,6 +281,23 @@ fn repeated_calls_return_the_same_steps_and_none_after_the_last() {
     assert_eq!(simulation.steps(), simulation.steps());
     simulation.complete();
     assert_eq!(simulation.steps(), []);
+}
+
+#[test]
+fn the_children_of_concurrent_operations_are_limited() {
+    let mut simulation = Simulation::new(4);
+    simulation.begin_boundaries(64);
+    let steps = simulation.steps();
+    simulation.execute(&steps[0]);
+    let steps = simulation.steps();
+    assert!(
+        steps
+            .iter()
+            .all(|step| matches!(step, Step::CreateLog { .. }))
+    );
+    assert_eq!(steps.len(), RESHARD_CHILDREN_AT_ONCE_MAX);
+    simulation.complete();
+    assert_eq!(simulation.catalog.stream("s").shards.len(), 4 + 64);
 }
 
 #[test]

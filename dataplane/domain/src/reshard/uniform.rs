@@ -42,10 +42,7 @@ pub(super) fn operations(
             let inner = count_until(&cuts[cut..], range.end());
             if inner > 0 {
                 // Split at the middle boundary, so that a shard with many new boundaries needs few rounds.
-                return Some(Operation::Split {
-                    shard,
-                    at: cuts[cut + inner / 2],
-                });
+                return Some(Operation::split_in_two(shard, cuts[cut + inner / 2]));
             }
             let Some(&(next_range, right)) = shards.get(index) else {
                 continue;

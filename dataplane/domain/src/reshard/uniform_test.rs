@@ -59,6 +59,9 @@ impl Shards {
     fn execute(&mut self, operation: Operation) {
         match operation {
             Operation::Split { shard, at } => {
+                let [at] = at[..] else {
+                    panic!("a split of AWS has two children");
+                };
                 let position = self.position_of(shard);
                 let (left, right) = self.open[position]
                     .0

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::access::Caller;
+use anabranch_domain::catalog::Change;
 use anabranch_gateway::{OperationOutput, dispatch};
 use anabranch_process::{Clock, Entropy};
 use anabranch_shard::StoreMetrics;
@@ -233,6 +234,13 @@ impl Server {
 
     pub(super) fn note(&self, text: &str) {
         note(&self.calls, format!("{} {text}", self.now()));
+    }
+
+    /// Makes a change that the API does not offer.
+    pub(super) async fn commit(&self, change: Change) {
+        self.note(&format!("{change:?}"));
+        let catalog = &self.components.services.catalog;
+        catalog.commit(change).await.unwrap();
     }
 
     pub(super) async fn send(

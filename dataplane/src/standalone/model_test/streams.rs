@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
+use anabranch_domain::HashKey;
+use anabranch_domain::catalog::SetShardBoundaries;
 use anabranch_wire::{Action, ErrorKind};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -122,6 +124,11 @@ impl Run<'_> {
         open.sort_by_key(|(_, shard)| *shard.range.start());
         let at = self.random.usize(..open.len());
         let (id, range) = (open[at].0, &open[at].1.range);
+        if open.len() < 4 && self.random.u8(..4) == 0 {
+            let (start, fifth) = (*range.start(), (range.end() - range.start()) / 5);
+            let cuts = (1..5).map(|part| HashKey::new(start + fifth * part));
+            return self.add_boundaries(name, cuts.collect()).await;
+        }
         let (action, request, count) = match (self.random.u8(..3), open.get(at + 1)) {
             (0, Some((next, _))) => {
                 let request = json!({ "ShardToMerge": id, "AdjacentShardToMerge": next });
@@ -157,6 +164,22 @@ impl Run<'_> {
                 break;
             }
         }
+        sleep(Duration::from_millis(self.random.u64(..600))).await;
+    }
+
+    /// Starts a split into many children, as the autoscaler does.
+    async fn add_boundaries(&mut self, name: &'static str, added: Vec<HashKey>) {
+        if self.summary(name).await.expect("it exists")["StreamStatus"] != "ACTIVE" {
+            return;
+        }
+        let change = SetShardBoundaries {
+            stream: name.parse().unwrap(),
+            added,
+            removed: Vec::new(),
+            decided_on: None,
+            reason: "the model".to_owned(),
+        };
+        self.server.commit(change.into()).await;
         sleep(Duration::from_millis(self.random.u64(..600))).await;
     }
 

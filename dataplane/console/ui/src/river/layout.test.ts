@@ -86,3 +86,17 @@ test('the shard of a single hash key is visible', () => {
   assert.ok(band && band.bottom - band.top >= 7);
   assert.equal(bandAt(bands, [500, (band.top + band.bottom) / 2]), band);
 });
+
+test('a split into many has a band for each child and a mark at each new boundary', () => {
+  const quarter = HASH_KEYS / 4n;
+  const children = [0n, 1n, 2n, 3n].map((it) => shard(`b${it}`, [it * quarter, (it + 1n) * quarter], [301, null], ['a']));
+  const { bands, confluences } = layOut([shard('a', [0n, HASH_KEYS], [0, 300]), ...children], [reshard(301)], time, size);
+  assert.deepEqual(
+    bands.slice(1).map(({ left, top }) => [left, top]),
+    [0, 25, 50, 75].map((top) => [300, top]),
+  );
+  assert.deepEqual(
+    confluences.map(({ x, y }) => [x, y]),
+    [25, 50, 75].map((y) => [300, y]),
+  );
+});

@@ -295,7 +295,7 @@ fn outdated_steps_are_refused_and_repeated_steps_change_nothing() {
     catalog.apply(update(4)).unwrap();
     let before = catalog.stream("s").clone();
     let reshard = before.running_reshard().unwrap().clone();
-    let operation = crate::reshard::next_operations(&before, &reshard)[0];
+    let operation = crate::reshard::next_operations(&before, &reshard).remove(0);
     let epochs = catalog.begin_operations("s");
     let operations = vec![NewOperation {
         operation,
@@ -417,10 +417,7 @@ fn one_reshard_adds_and_removes_boundaries_and_keeps_the_others() {
     catalog.apply(change).unwrap();
     assert_eq!(catalog.stream("s").status, StreamStatus::Updating);
     let rounds = catalog.complete_reshard("s");
-    assert_eq!(
-        rounds, 2,
-        "the middle cut and the merge, then the other two cuts"
-    );
+    assert_eq!(rounds, 1, "a split into four, and a merge");
     let starts: Vec<_> = catalog
         .ranges("s")
         .iter()

@@ -69,14 +69,14 @@ impl ReplaceShards {
             };
             if let Some(halves) = range.even_split(TWO) {
                 let at = halves[1].start();
-                let halves = perform(&mut stream, Operation::Split { shard, at }, split_uids)?;
+                let halves = perform(&mut stream, Operation::split_in_two(shard, at), split_uids)?;
                 let (left, right) = (halves[0], halves[1]);
                 perform(&mut stream, Operation::Merge { left, right }, merge_uids)?;
             } else {
                 // A shard with one hash key cannot be split.
                 let (merge, at) = merge_with_neighbour(&stream, range);
                 let shard = perform(&mut stream, merge, merge_uids)?[0];
-                perform(&mut stream, Operation::Split { shard, at }, split_uids)?;
+                perform(&mut stream, Operation::split_in_two(shard, at), split_uids)?;
             }
         }
         // For the history. No boundary changes, so the reshard is complete.

@@ -17,7 +17,7 @@ use crate::{HashKeyRange, SequenceNumber, ShardId, ShardUid, StreamName, StreamU
 #[derive(Clone, Debug)]
 pub struct NewOperation {
     pub operation: Operation,
-    /// One ID per child: two for a split, one for a merge.
+    /// One ID per child.
     pub child_uids: Vec<ShardUid>,
 }
 
@@ -61,8 +61,8 @@ pub(super) fn begin(
     new: &NewOperation,
     now: Timestamp,
 ) -> Result<RunningOperation, ChangeError> {
-    let parents = open_parents(stream, new.operation)?;
-    let ranges = child_ranges(stream, new.operation, &parents)?;
+    let parents = open_parents(stream, &new.operation)?;
+    let ranges = child_ranges(stream, &new.operation, &parents)?;
     if ranges.len() != new.child_uids.len() {
         return Err(ChangeError::WrongUidCount {
             given: new.child_uids.len(),
@@ -113,7 +113,7 @@ pub(super) fn begin(
     })
 }
 
-fn open_parents(stream: &Stream, operation: Operation) -> Result<Vec<Shard>, ChangeError> {
+fn open_parents(stream: &Stream, operation: &Operation) -> Result<Vec<Shard>, ChangeError> {
     let open = |id: ShardId| {
         let not_open = || ChangeError::ShardNotOpen {
             stream: stream.name.clone(),
@@ -130,27 +130,23 @@ fn open_parents(stream: &Stream, operation: Operation) -> Result<Vec<Shard>, Cha
 
 fn child_ranges(
     stream: &Stream,
-    operation: Operation,
+    operation: &Operation,
     parents: &[Shard],
 ) -> Result<Vec<HashKeyRange>, ChangeError> {
     match (operation, parents) {
         (Operation::Split { shard, at }, [parent]) => {
             let (start, end) = (parent.range.start(), parent.range.end());
-            let stream = || stream.name.clone();
+            let outside = at.iter().find(|key| parent.range.split_at(**key).is_none());
             let out_of_range = || ChangeError::SplitOutOfRange {
-                stream: stream(),
-                shard,
-                key: at,
+                stream: stream.name.clone(),
+                shard: *shard,
+                key: outside.copied().unwrap_or(start),
                 start,
                 end,
             };
-            parent
-                .range
-                .split_at(at)
-                .map(|(left, right)| vec![left, right])
-                .ok_or_else(out_of_range)
+            parent.range.split_at_each(at).ok_or_else(out_of_range)
         }
-        (Operation::Merge { left, right }, [first, second]) => {
+        (&Operation::Merge { left, right }, [first, second]) => {
             let not_adjacent = || ChangeError::NotAdjacent {
                 stream: stream.name.clone(),
                 first: left,

@@ -4,6 +4,7 @@
 //! reads that type and not the raw spec.
 
 mod autoscaling;
+mod schedule_window;
 mod shard_limits;
 mod status;
 
@@ -14,10 +15,13 @@ pub use autoscaling::{
     ScalingPolicyKind, ScalingRules, SelectPolicy,
 };
 use kube::{CustomResource, KubeSchema};
+pub use schedule_window::{ScheduleWindow, Weekday};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use shard_limits::ShardLimits;
-pub use status::{AutoscalingStatus, DataStreamStatus, RecentUses, StreamCounts, StreamPhase};
+pub use status::{
+    AutoscalingStatus, DataStreamStatus, RecentUses, StreamCounts, StreamPhase, WindowStatus,
+};
 
 use crate::opaque_fields::document;
 use crate::pod_template::PodTemplate;

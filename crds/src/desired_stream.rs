@@ -8,7 +8,8 @@ use crate::data_stream::{
     Autoscaling, AutoscalingBehavior, CapacityMode, DataStream, DeletionPolicy, Durability,
     RecordDistribution, ScalingPolicy, ShardLevelMetric, ShardLimits,
 };
-use crate::{quantity, refusal};
+use crate::schedule::{InvalidWindow, Schedule};
+use crate::{labels, quantity, refusal};
 
 /// The desired state of a stream.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,6 +38,8 @@ pub struct DesiredStream {
     pub durability: Durability,
     /// Settings of the autoscaler.
     pub autoscaling: Option<Autoscaling>,
+    /// Whether the annotation [`labels::AUTOSCALING_PAUSED`] pauses the autoscaler.
+    pub is_autoscaling_paused: bool,
     /// Name of the key that encrypts stored records.
     pub encryption_key: Option<String>,
     /// Tags.
@@ -95,11 +98,19 @@ impl DesiredStream {
             replication_factor: spec.replication.factor,
             durability: spec.durability,
             autoscaling: spec.autoscaling.clone(),
+            is_autoscaling_paused: object.is_autoscaling_paused(),
             encryption_key: encryption_key(object)?,
             tags: spec.tags.clone(),
             resource_policy: resource_policy(object)?,
             deletion_policy: spec.deletion_policy,
         })
+    }
+
+    /// Validates the schedule. [`Self::of`] does not, because a stream in a cluster must keep working with an invalid window.
+    pub fn check_schedule(&self) -> Result<(), InvalidWindow> {
+        let schedule = self.autoscaling.as_ref().map(Schedule::of);
+        let invalid = schedule.and_then(|it| it.invalid().first().cloned());
+        invalid.map_or(Ok(()), Err)
     }
 
     /// Number of shards to create the stream with.
@@ -110,6 +121,15 @@ impl DesiredStream {
             .map_or(1, |autoscaling| autoscaling.min_shards);
         self.shards
             .unwrap_or_else(|| default_shards(self.mode).max(least))
+    }
+}
+
+impl DataStream {
+    /// Whether the annotation [`labels::AUTOSCALING_PAUSED`] pauses the autoscaler.
+    pub fn is_autoscaling_paused(&self) -> bool {
+        let annotations = self.metadata.annotations.as_ref();
+        let paused = annotations.and_then(|it| it.get(labels::AUTOSCALING_PAUSED));
+        paused.is_some_and(|value| value == "true")
     }
 }
 

@@ -3,8 +3,8 @@
 //! Owns the fields, defaults and validation rules of all kinds, and parses the spec of a `DataStream` into [`DesiredStream`].
 //! Contains no controller: how a spec is applied is decided in other crates.
 //!
-//! Invariant: the API server (CEL, schema) and [`DesiredStream::of`] enforce the same rules, so `kubectl apply` accepts every
-//! manifest that `anabranch standalone` accepts.
+//! Invariant: the API server (CEL, schema) enforces the same rules as [`DesiredStream::of`] and [`schedule`], or fewer, so
+//! `kubectl apply` accepts every manifest that `anabranch standalone` accepts.
 //!
 //! Deserialization ignores unknown fields, because during an upgrade an older process reads objects of a newer one. The API
 //! server reports misspelt fields; without an API server, [`manifest`] does.
@@ -33,6 +33,7 @@ pub mod refusal;
 pub mod reshard;
 #[cfg(test)]
 mod rules_test;
+pub mod schedule;
 pub mod shard;
 pub mod shard_pool;
 pub mod stream_consumer;

@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::desired_stream::InvalidSpec;
+use crate::schedule::InvalidWindow;
 use crate::unknown_field::{self, UnknownField};
 use crate::{DataStream, DesiredPipe, DesiredStream, Pipe, Secrets};
 
@@ -135,6 +136,14 @@ pub enum ManifestError {
         location: DocumentLocation,
         /// The field and the correction.
         reason: InvalidSpec,
+    },
+    /// A window of the autoscaler's schedule is invalid.
+    #[error("{location}: {reason}")]
+    Schedule {
+        /// Location of the document.
+        location: DocumentLocation,
+        /// The window, its field and the correction.
+        reason: Box<InvalidWindow>,
     },
     /// Two documents define the same stream, pipe or Secret.
     #[error(
@@ -345,6 +354,10 @@ impl Reader {
         } else if kind == DataStream::kind(&()) {
             let object: DataStream = parse(document, location.clone(), &mut self.schemas)?;
             let stream = DesiredStream::of(&object).map_err(invalid)?;
+            if let Err(reason) = stream.check_schedule() {
+                let reason = Box::new(reason);
+                return Err(ManifestError::Schedule { location, reason });
+            }
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
             self.manifests.streams.push(stream);
         } else if kind == Pipe::kind(&()) {

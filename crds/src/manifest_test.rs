@@ -57,6 +57,12 @@ fn errors_name_the_file_the_document_the_field_and_the_correction() {
             "streams.yaml, document 1: spec.retention: retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d",
         ),
         (
+            stream(
+                "  autoscaling: {minShards: 1, maxShards: 4, schedule: [{name: a, minShards: 2, timeZone: CEST, start: 08:00, end: 18:00}]}",
+            ),
+            "streams.yaml, document 1: spec.autoscaling.schedule[0]: timeZone \"CEST\": timeZone must be a name of the IANA time zone database: for example Europe/Berlin or UTC",
+        ),
+        (
             stream("  shards: 1").replace("v1alpha1", "v2"),
             "streams.yaml, document 1: apiVersion: anabranch.dev/v2 is not supported: use anabranch.dev/v1alpha1",
         ),

@@ -95,6 +95,24 @@ pub const STABILIZATION_WINDOW: &str =
 /// A policy of `autoscaling.behavior`.
 pub const SCALING_POLICY: &str =
     "a scaling policy needs a value of at least 1, and periodSeconds between 1 and 1800";
+/// `autoscaling.schedule`.
+pub const WINDOWS: &str = "a schedule has at most 32 windows, each with a name of its own";
+/// The name of a window of `autoscaling.schedule`.
+pub const WINDOW_NAME: &str = "the name of a window must have 1 to 63 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
+/// `minShards` of a window above `autoscaling.maxShards`.
+pub const WINDOW_ABOVE_MAXIMUM: &str =
+    "minShards of a window must not be greater than autoscaling.maxShards";
+/// `start` or `end` of a window.
+pub const WINDOW_TIME: &str = "start and end must be a time such as '08:00', or a date and time such as '2027-11-26T08:00', in quotes and without an offset";
+/// `start` and `end` of a window together.
+pub const WINDOW_BOUNDS: &str = "end must be another time than start, or both must have a date and end must be later. A whole day is '00:00' to '24:00'";
+/// `days` of a one-off window.
+pub const WINDOW_DAYS: &str = "a window with dates happens once: remove days, or remove the dates";
+/// `leadTimeSeconds` of a window.
+pub const WINDOW_LEAD_TIME: &str = "leadTimeSeconds must be between 0 and 86400 (a day)";
+/// `timeZone` of a window. An API server cannot check it.
+pub const WINDOW_TIME_ZONE: &str =
+    "timeZone must be a name of the IANA time zone database: for example Europe/Berlin or UTC";
 /// `Reshard.spec`, changed.
 pub const RESHARD_IS_IMMUTABLE: &str = "a Reshard is immutable: create another one";
 /// The operation of a `Reshard`.

@@ -166,7 +166,8 @@ fn a_manifest_without_kubernetes_is_validated_alike() {
         });
         let result = serde_json::from_value::<DataStream>(object)
             .map_err(|error| error.to_string())
-            .and_then(|object| DesiredStream::of(&object).map_err(|error| error.to_string()));
+            .and_then(|object| DesiredStream::of(&object).map_err(|error| error.to_string()))
+            .and_then(|stream| stream.check_schedule().map_err(|error| error.to_string()));
         if result.is_err() != row.refused.is_some() {
             wrong.push(format!("{}: {result:?}", row.spec));
         }

@@ -28,6 +28,8 @@ pub enum ConditionType {
     Blocked,
     /// Acknowledged records are lost, because too many disks were lost at once.
     DataLost,
+    /// All windows of the autoscaler's schedule are valid. Only a stream with a schedule has this condition.
+    ScheduleValid,
     /// A type written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

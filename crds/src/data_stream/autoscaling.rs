@@ -4,12 +4,17 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::ScheduleWindow;
 use crate::refusal;
 
 /// Limits and behavior of automatic splits and merges.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.minShards <= self.maxShards").message(refusal::AUTOSCALING_BOUNDS))]
+#[x_kube(
+    validation = Rule::new("self.minShards <= self.maxShards").message(refusal::AUTOSCALING_BOUNDS),
+    validation = Rule::new("!has(self.schedule) || self.schedule.all(window, window.minShards <= self.maxShards)")
+        .message(refusal::WINDOW_ABOVE_MAXIMUM)
+)]
 pub struct Autoscaling {
     /// Minimum number of open shards.
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::SHARDS))]
@@ -36,6 +41,11 @@ pub struct Autoscaling {
     /// Report decisions in the status without carrying them out.
     #[serde(default)]
     pub dry_run: bool,
+    /// Time windows that raise `minShards`. If windows overlap, the greatest minimum applies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub schedule: Vec<ScheduleWindow>,
 }
 
 impl Autoscaling {
@@ -80,7 +90,7 @@ pub struct AutoscalingBehavior {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ScalingRules {
-    /// How long a change must be necessary before it is made, in seconds. Defaults to 0 for splits and 900 for merges.
+    /// How long a change must be necessary before it is made, in seconds. Defaults to 0 for splits and 14400 for merges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self <= 14400").message(refusal::STABILIZATION_WINDOW))]
     pub stabilization_window_seconds: Option<u32>,
@@ -88,8 +98,7 @@ pub struct ScalingRules {
     /// smallest change. `Disabled`: no change in this direction.
     #[serde(default)]
     pub select_policy: SelectPolicy,
-    /// Limits on the change within a period. Defaults to no limit for splits, and to a quarter of the shards in 30 seconds for
-    /// merges.
+    /// Limits on the change within a period. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]

@@ -104,10 +104,30 @@ pub struct AutoscalingStatus {
     /// Earliest time of the next merge, if the load does not change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_merge_at: Option<Time>,
+    /// The window of the schedule whose minimum applies. It applies from its lead time before `start`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active_window: Option<WindowStatus>,
+    /// The next window of the schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_window: Option<WindowStatus>,
     /// State of the autoscaler that survives a restart of the operator, as JSON. Internal format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32_768))]
     pub memory: Option<String>,
+}
+
+/// One occurrence of a window of `spec.autoscaling.schedule`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct WindowStatus {
+    /// Name of the window.
+    pub name: String,
+    /// Minimum number of open shards during the window.
+    pub min_shards: u32,
+    /// Start of the window.
+    pub start: Time,
+    /// End of the window.
+    pub end: Time,
 }
 
 /// Lifecycle phase of a stream.

@@ -47,7 +47,9 @@ fn severity(condition: &Condition) -> Severity {
         Reason::Creating | Reason::Deleting | Reason::GrowingVolumes | Reason::Adopting
     );
     let is_good = match condition.kind {
-        Type::Ready | Type::Valid | Type::MetricsAvailable => ConditionStatus::True,
+        Type::Ready | Type::Valid | Type::MetricsAvailable | Type::ScheduleValid => {
+            ConditionStatus::True
+        }
         Type::Progressing | Type::Unrecognised => return Severity::Normal,
         Type::Degraded
         | Type::ScalingLimited

@@ -1,6 +1,7 @@
 //! Builds the conditions of a `DataStream`. Pure.
 
 use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, record};
+use anabranch_crds::schedule::Schedule;
 use anabranch_crds::{DataStream, Time};
 use anabranch_domain::catalog::{Shard, Stream, StreamStatus};
 
@@ -46,7 +47,25 @@ pub(super) fn conditions(
     ] {
         record(&mut conditions, update, generation, now);
     }
+    match schedule_valid(object) {
+        Some(update) => record(&mut conditions, update, generation, now),
+        None => conditions.retain(|it| it.kind != ConditionType::ScheduleValid),
+    }
     conditions
+}
+
+/// `None` for a stream without a schedule.
+fn schedule_valid(object: &DataStream) -> Option<ConditionUpdate> {
+    let kind = ConditionType::ScheduleValid;
+    let autoscaling = object.spec.autoscaling.as_ref();
+    let schedule = Schedule::of(autoscaling.filter(|it| !it.schedule.is_empty())?);
+    let invalid: Vec<_> = schedule.invalid().iter().map(ToString::to_string).collect();
+    Some(if invalid.is_empty() {
+        ConditionUpdate::holds(kind, Reason::AsExpected, "all windows are valid")
+    } else {
+        let text = format!("invalid windows are ignored: {}", invalid.join("; "));
+        ConditionUpdate::does_not_hold(kind, Reason::InvalidSpec, text)
+    })
 }
 
 fn valid(decision: &Decision) -> ConditionUpdate {

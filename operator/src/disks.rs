@@ -134,7 +134,7 @@ impl DiskMonitor {
 
     /// Bytes that the pod has accepted since it started, by shard.
     async fn accepted_bytes(&self, pod: &PodName) -> Option<Vec<(ShardUid, u64)>> {
-        match self.remote.loads(pod, &[]).await {
+        match self.remote.counters(pod).await {
             Ok(loads) => {
                 let counts = loads.into_iter();
                 Some(

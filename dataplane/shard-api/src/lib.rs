@@ -14,6 +14,7 @@ mod client;
 mod error;
 mod key_file;
 mod known_addresses;
+pub mod load_reports;
 pub mod messages;
 mod position;
 mod problems;

@@ -16,6 +16,7 @@ use tonic::Status;
 use tracing::debug;
 
 use super::{RemoteShards, ShardTraffic, messages};
+use crate::load_reports::PodReports;
 use crate::proto as pb;
 
 /// A later response would be about a load that has changed.
@@ -24,15 +25,43 @@ const LOADS_TIMEOUT: Duration = Duration::from_secs(3);
 const CONCURRENT_PODS_MAX: usize = 16;
 
 impl RemoteShards {
-    /// Returns the write load of all shards of a pod, with the load sketches of `sketches_of`.
-    pub async fn loads(
+    /// Returns the counters of all shards of a pod.
+    pub async fn counters(&self, pod: &PodName) -> Result<Vec<ShardTraffic>, Status> {
+        self.loads(pod, pb::LoadsRequest::default()).await
+    }
+
+    /// Returns the load reports of a pod. `None` if it has an earlier release, which reports nothing.
+    pub async fn reports(&self, pod: &PodName) -> Result<Option<PodReports>, Status> {
+        let request = pb::LoadsRequest {
+            sketches_of: Vec::new(),
+            is_only_sketched: true,
+            with_reports: true,
+        };
+        let mut client = self.client(pod)?;
+        let response = in_time(client.loads(request)).await?;
+        PodReports::of(response).map_err(|malformed| Status::internal(malformed.to_string()))
+    }
+
+    /// Returns the load sketches that a pod has of these shards.
+    pub async fn sketches(
         &self,
         pod: &PodName,
-        sketches_of: &[ShardUid],
-    ) -> Result<Vec<ShardTraffic>, Status> {
+        shards: &[ShardUid],
+    ) -> Result<Vec<(ShardUid, LoadSketch)>, Status> {
         let request = pb::LoadsRequest {
-            sketches_of: uids_to(sketches_of),
+            sketches_of: uids_to(shards),
+            is_only_sketched: true,
+            with_reports: false,
         };
+        let loads = self.loads(pod, request).await?.into_iter();
+        Ok(loads.filter_map(|it| Some((it.uid, it.sketch?))).collect())
+    }
+
+    async fn loads(
+        &self,
+        pod: &PodName,
+        request: pb::LoadsRequest,
+    ) -> Result<Vec<ShardTraffic>, Status> {
         let mut client = self.client(pod)?;
         let response = in_time(client.loads(request)).await?;
         let loads = response.loads.iter().map(messages::load_from);
@@ -95,20 +124,13 @@ impl RemoteShards {
 
     /// The sketch with the greatest weight among the replicas of a shard: it is the leader's.
     pub(crate) async fn sketch_of(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch> {
-        let mut heaviest: Option<LoadSketch> = None;
-        for pod in &shard.replicas {
-            let loads = self.loads(pod, &[shard.uid]).await.unwrap_or_default();
-            let mut sketches = loads.into_iter().filter(|load| load.uid == shard.uid);
-            let sketch = sketches.find_map(|load| load.sketch);
-            let is_heavier = |sketch: &LoadSketch| {
-                let before = heaviest.as_ref().map_or(0.0, |it| it.weight(now));
-                sketch.weight(now) > before
-            };
-            if let Some(sketch) = sketch.filter(is_heavier) {
-                heaviest = Some(sketch);
-            }
-        }
-        heaviest
+        let uids = [shard.uid];
+        let responses = join_all(shard.replicas.iter().map(|pod| self.sketches(pod, &uids))).await;
+        let sketches = responses.into_iter().flatten().flatten();
+        sketches
+            .map(|(_, sketch)| sketch)
+            .filter(|sketch| sketch.weight(now) > 0.0)
+            .max_by(|one, other| one.weight(now).total_cmp(&other.weight(now)))
     }
 
     /// The pod that a majority of the replicas names as the leader, itself included. A leader that is cut off names itself

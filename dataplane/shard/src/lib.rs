@@ -21,6 +21,7 @@ mod in_flight_dedup;
 mod key_check;
 mod limits;
 mod load_histories;
+mod load_meters;
 mod load_sketches;
 mod local_shards;
 mod locate;
@@ -30,6 +31,7 @@ mod registry;
 mod registry_logs;
 mod reply;
 mod retention;
+mod scrape;
 mod scrub;
 mod server;
 mod shard_manifest;
@@ -54,6 +56,8 @@ mod handle_test;
 #[cfg(test)]
 mod leader_transfer_test;
 #[cfg(test)]
+mod load_reports_test;
+#[cfg(test)]
 mod model_test;
 #[cfg(test)]
 mod problems_test;
@@ -74,6 +78,7 @@ pub use error::ControlError;
 pub use handle::ShardHandle;
 pub use limits::ShardLimits;
 pub use load_histories::{LoadHistories, record_load_history};
+pub use load_meters::ShardMeters;
 pub use load_sketches::ShardSketches;
 pub use local_shards::ServedShards;
 pub use metrics::ShardMetrics;

@@ -108,6 +108,7 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
         loop {
             ticks.tick().await;
             let now = served.clock.now();
+            served.meters.remove_idle(now);
             for shard in served.metrics.uids() {
                 if let Some(counters) = served.metrics.counts(shard) {
                     let before = now.minus(period / 2);

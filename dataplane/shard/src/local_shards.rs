@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use anabranch_domain::load_meter::Read;
 use anabranch_domain::{HighWatermark, Record, ShardPhase, ShardUid};
 use anabranch_process::Clock;
 use anabranch_shard_api::{
@@ -18,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{ShardHandle, ShardRegistry};
 use crate::load_histories::LoadHistories;
+use crate::load_meters::{Meter, ShardMeters, ShardReport};
 use crate::load_sketches::ShardSketches;
 use crate::metrics::{Role, ShardMetrics};
 use crate::throttles::Throttles;
@@ -26,6 +28,7 @@ pub struct ServedShards {
     pub registry: Arc<ShardRegistry>,
     pub throttles: Throttles,
     pub metrics: ShardMetrics,
+    pub meters: ShardMeters,
     pub sketches: ShardSketches,
     pub histories: LoadHistories,
     pub clock: Arc<dyn Clock>,
@@ -83,8 +86,16 @@ impl ServedShards {
         // The gateway sends these records again, and they must count only once.
         let is_postponed = |error: &AppendError| error.retry() == Retry::Later;
         if attempt == Attempt::First && outcome.as_ref().is_err_and(is_postponed) {
-            let limiters = self.throttles.of(shard_ref.uid, self.clock.now());
-            limiters.lock().write.give_back(records, bytes);
+            let now = self.clock.now();
+            let limiters = self.throttles.of(shard_ref.uid, now);
+            let mut limiters = limiters.lock();
+            limiters.write.give_back(records, bytes);
+            let limits = limiters.limits;
+            drop(limiters);
+            if may_lead(&self.handle(shard_ref)) {
+                let postpone = |meter: &mut Meter| meter.postpone(records, now);
+                self.meters.with(shard_ref, &limits, postpone);
+            }
         }
         outcome
     }
@@ -98,8 +109,8 @@ impl ServedShards {
         attempt: Attempt,
     ) -> Vec<usize> {
         // Puts for the children of a closed shard come here again and again until the reshard is complete.
-        let end = self.handle(shard_ref).journal().high_watermark();
-        if attempt == Attempt::Repeated || end.is_some_and(|end| end.phase == ShardPhase::Closed) {
+        let handle = self.handle(shard_ref);
+        if attempt == Attempt::Repeated || is_closed(&handle) {
             return Vec::new();
         }
         let now = self.clock.now();
@@ -109,9 +120,8 @@ impl ServedShards {
         let mut refused_bytes = 0;
         let mut throttled = Vec::new();
         let mut throttled_keys = HashSet::new();
-        let mut index = 0;
         let mut limiters = limiters.lock();
-        records.retain(|record| {
+        for (index, record) in records.iter().enumerate() {
             let bytes = record.counted_len() as u64;
             let key = record.partition_key.as_ref();
             let is_admitted = !key.is_some_and(|key| throttled_keys.contains(key))
@@ -121,10 +131,21 @@ impl ServedShards {
                 refused_bytes += bytes;
                 throttled.push(index);
             }
-            index += 1;
-            is_admitted
-        });
+        }
+        let limits = limiters.limits;
+        drop(limiters);
+        let is_admitted = |index: usize| throttled.binary_search(&index).is_err();
+        // A follower redirects the records, and the leader counts them.
+        if may_lead(&handle) {
+            self.meters.with(shard_ref, &limits, |meter| {
+                for (index, record) in records.iter().enumerate() {
+                    meter.offer(record, is_admitted(index), now);
+                }
+            });
+        }
         if !throttled.is_empty() {
+            let mut indexes = 0..;
+            records.retain(|_| indexes.next().is_some_and(is_admitted));
             let counters = self
                 .metrics
                 .of(shard_ref.uid, shard_ref.stream, shard_ref.id);
@@ -186,8 +207,48 @@ impl ServedShards {
                 let bytes = batch.stored_bytes() as u64;
                 counters.fan_out_bytes.fetch_add(bytes, Ordering::Relaxed);
             }
+            self.meter_read(shard_ref, &batch, reader);
         }
         Ok(batch)
+    }
+
+    /// Counts a consumer's read of an open shard.
+    fn meter_read(&self, shard_ref: ShardRef<'_>, batch: &ReadBatch, reader: Reader) {
+        let polled_bytes = match reader {
+            _ if batch.high_watermark.phase == ShardPhase::Closed => return,
+            Reader::Search => return,
+            Reader::Polling => batch.stored_bytes() as u64,
+            Reader::FanOut => 0,
+        };
+        let Some(Ok(first)) = batch.records().next() else {
+            return;
+        };
+        let read = Read {
+            first_ordinal: first.ordinal,
+            next_ordinal: first.ordinal + batch.len() as u64,
+            first_arrival: first.arrival,
+            polled_bytes,
+        };
+        let (limits, now) = (self.throttles.limits_of(shard_ref.uid), self.clock.now());
+        self.meters
+            .with(shard_ref, &limits, |meter| meter.read(read, now));
+    }
+
+    /// The load reports of the open shards with recent traffic.
+    pub(crate) fn reports(&self) -> Vec<ShardReport> {
+        let mut reports = self.meters.reports(self.clock.now());
+        reports.retain(|it| !self.is_closed(it.uid));
+        reports
+    }
+
+    pub(crate) fn is_closed(&self, shard: ShardUid) -> bool {
+        self.registry.get(shard).is_some_and(|it| is_closed(&it))
+    }
+
+    /// False if the shard is known to be closed, or to be led by another replica or by none.
+    pub(crate) fn takes_puts(&self, shard: ShardUid) -> bool {
+        let handle = self.registry.get(shard);
+        handle.is_none_or(|it| !is_closed(&it) && may_lead(&it))
     }
 
     pub async fn high_watermark(
@@ -272,12 +333,30 @@ impl ServedShards {
         sketched.chain(self.histories.uids()).collect()
     }
 
-    /// Removes the rate limiters, metrics, load sketches and load histories of deleted shards.
+    /// Removes the rate limiters, metrics and load measurements of deleted shards.
     pub fn remove_deleted(&self, deleted: &HashSet<ShardUid>) {
         self.metrics.remove_deleted(deleted);
         self.throttles.remove_deleted(deleted);
+        self.meters.remove_deleted(deleted);
         self.sketches.remove_deleted(deleted);
         self.histories.remove_deleted(deleted);
+    }
+}
+
+fn is_closed(handle: &ShardHandle) -> bool {
+    let end = handle.journal().high_watermark();
+    end.is_some_and(|end| end.phase == ShardPhase::Closed)
+}
+
+/// Whether this replica leads, or will with the next append: as the first replica of a new shard, or as the only one.
+fn may_lead(handle: &ShardHandle) -> bool {
+    let leadership = handle.group().leadership();
+    if leadership.is_here() {
+        return true;
+    }
+    leadership.other_leader().is_none() && {
+        let roles = leadership.roles();
+        roles.leader.is_some() || roles.voters.len() <= 1
     }
 }
 

@@ -1,4 +1,4 @@
-//! Shard-level metrics with the meaning of CloudWatch's enhanced metrics. The autoscaler uses them.
+//! Shard-level metrics with the meaning of CloudWatch's enhanced metrics.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,6 +8,8 @@ use anabranch_domain::LoadCounts;
 use anabranch_domain::ids::ShardUid;
 use anabranch_domain::names::StreamName;
 use anabranch_domain::shard_id::ShardId;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::{Metric, MetricFamily};
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 
 /// A replica's role in its shard.
@@ -74,7 +76,7 @@ pub struct ShardCounters {
 }
 
 impl ShardMetrics {
-    /// Creates and registers the metrics.
+    /// Creates the metrics, and registers those without the label `shard`. `ServedShards::export` registers the others.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let by_role = |name: &str, help: &str| {
             let family = IntCounterVec::new(Opts::new(name, help), &["role"])?;
@@ -82,7 +84,7 @@ impl ShardMetrics {
             Ok::<_, prometheus::Error>(family)
         };
         Ok(Self {
-            families: Arc::new(Families::register(registry)?),
+            families: Arc::new(Families::new()?),
             reads: by_role(
                 "anabranch_replica_reads_total",
                 "Reads that returned records, by this replica's role in the shard (leader, follower)",
@@ -93,6 +95,36 @@ impl ShardMetrics {
             )?,
             by_shard: Arc::default(),
         })
+    }
+
+    pub(crate) fn descriptions(&self) -> Vec<&Desc> {
+        let families = self.families.all().into_iter();
+        families.flat_map(Collector::desc).collect()
+    }
+
+    /// The counters of the shards. Only a replica that `takes_puts` exports counters that have counted nothing: those of
+    /// followers and closed shards would be most of all series. The counters of writes appear together, and so do those
+    /// of reads, because queries add them.
+    pub(crate) fn collect(&self, takes_puts: impl Fn(ShardUid) -> bool) -> Vec<MetricFamily> {
+        let all: Vec<_> = {
+            let by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let all = by_shard.iter();
+            all.map(|(uid, it)| (*uid, it.labels.clone(), Arc::clone(&it.counters)))
+                .collect()
+        };
+        let (mut written, mut read) = (HashSet::new(), HashSet::new());
+        for (uid, [stream, shard], counters) in &all {
+            let (labels, takes_puts) = ((stream.as_str(), shard.as_str()), takes_puts(*uid));
+            if takes_puts || counters.incoming_records.get() + counters.refused_records.get() > 0 {
+                written.insert(labels);
+            }
+            if takes_puts || counters.outgoing_records.get() + counters.read_throttled.get() > 0 {
+                read.insert(labels);
+            }
+        }
+        let mut families = series_of(&self.families.of_writes(), &written);
+        families.extend(series_of(&self.families.of_reads(), &read));
+        families
     }
 
     /// Counts a read that returned `bytes` of records.
@@ -160,6 +192,24 @@ impl ShardMetrics {
     }
 }
 
+/// The series of `families` that have one of these pairs of stream and shard.
+fn series_of(families: &[&IntCounterVec], shards: &HashSet<(&str, &str)>) -> Vec<MetricFamily> {
+    let is_wanted = |series: &Metric| {
+        let label = |name: &str| {
+            let mut labels = series.get_label().iter();
+            labels
+                .find(|it| it.name() == name)
+                .map_or("", |it| it.value())
+        };
+        shards.contains(&(label("stream"), label("shard")))
+    };
+    let mut families: Vec<_> = families.iter().flat_map(|it| it.collect()).collect();
+    for family in &mut families {
+        family.mut_metric().retain(is_wanted);
+    }
+    families
+}
+
 impl ShardCounters {
     /// Traffic since the process started.
     pub fn counts(&self) -> LoadCounts {
@@ -174,11 +224,9 @@ impl ShardCounters {
 }
 
 impl Families {
-    fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+    fn new() -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str| {
-            let family = IntCounterVec::new(Opts::new(name, help), &["stream", "shard"])?;
-            registry.register(Box::new(family.clone()))?;
-            Ok::<_, prometheus::Error>(family)
+            IntCounterVec::new(Opts::new(name, help), &["stream", "shard"])
         };
         Ok(Self {
             incoming_bytes: counter(
@@ -218,6 +266,14 @@ impl Families {
             &self.incoming_records,
             &self.refused_bytes,
             &self.refused_records,
+        ]
+    }
+
+    fn of_reads(&self) -> [&IntCounterVec; 3] {
+        [
+            &self.outgoing_bytes,
+            &self.outgoing_records,
+            &self.read_throttled,
         ]
     }
 
@@ -267,9 +323,9 @@ impl Families {
 mod tests {
     use super::*;
 
-    fn labelled(registry: &Registry) -> Vec<String> {
-        let mut labels: Vec<_> = registry
-            .gather()
+    fn labelled(metrics: &ShardMetrics) -> Vec<String> {
+        let mut labels: Vec<_> = metrics
+            .collect(|_| true)
             .iter()
             .filter(|family| family.name() == "anabranch_shard_incoming_records_total")
             .flat_map(|family| family.get_metric().to_vec())
@@ -307,6 +363,6 @@ mod tests {
         let deleted = metrics.uids().into_iter().filter(|uid| *uid != recreated);
         metrics.remove_deleted(&deleted.collect());
         count(recreated, 0);
-        assert_eq!(labelled(&registry), ["shardId-000000000000 s = 3"]);
+        assert_eq!(labelled(&metrics), ["shardId-000000000000 s = 3"]);
     }
 }

@@ -131,10 +131,9 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         };
         let peers = Peers::new(own.pod.clone(), own.node, 1, Box::new(locate));
         let registry = Registry::new();
-        let metrics = ShardMetrics::register(&registry).expect("registered");
-        registries.push(registry);
         let way_in = (listener, Arc::clone(&recorder));
-        processes.push(pod(own, (&limits, &keys), peers, metrics, way_in).await);
+        processes.push(pod(own, (&limits, &keys), peers, &registry, way_in).await);
+        registries.push(registry);
     }
     let addresses = PodAddresses::Listed(addresses);
     let logs = RemoteShards::new(addresses.clone(), keys.ring());
@@ -156,7 +155,7 @@ async fn pod(
     own: ReplicaId,
     (limits, keys): (&Limits, &Arc<KeyFile>),
     peers: Arc<Peers>,
-    metrics: ShardMetrics,
+    metrics: &Registry,
     (listener, recorder): (TcpListener, Arc<CallRecorder>),
 ) -> JoinHandle<()> {
     let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
@@ -170,17 +169,19 @@ async fn pod(
     );
     let registry = Arc::new(registry);
     let replicas = RaftServer::new(peers, registry.clone(), CancellationToken::new());
-    let served = ServedShards {
+    let served = Arc::new(ServedShards {
         registry,
+        meters: crate::ShardMeters::new(own.pod.to_string()),
         sketches: ShardSketches::new(&limits.shard),
         histories: crate::LoadHistories::default(),
         throttles: Throttles::new(limits.shard),
-        metrics,
+        metrics: ShardMetrics::register(metrics).expect("registered"),
         clock,
-    };
+    });
+    served.export(metrics).expect("registered");
     let disk = ShardManifest::open(store.clone(), own.node.into()).await;
     let service = ShardServer {
-        served: Arc::new(served),
+        served,
         manifest: Arc::new(disk.expect("opened")),
         keys: keys.clone(),
         store,

@@ -23,6 +23,7 @@ pub struct Throttles {
 
 #[derive(Debug)]
 pub struct ShardRateLimiters {
+    pub limits: ShardLimits,
     pub write: WriteThrottle,
     /// Shared by all callers of `GetRecords`.
     pub read: ReadThrottle,
@@ -60,6 +61,7 @@ impl Throttles {
             let overrides = lock(&self.overrides).get(&shard).copied();
             let limits = overrides.unwrap_or(self.fallback);
             Arc::new(Mutex::new(ShardRateLimiters {
+                limits,
                 write: WriteThrottle::new(&limits, now),
                 read: ReadThrottle::new(&limits, now),
             }))

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{LoadCounts, ShardUid};
@@ -14,6 +15,11 @@ impl ShardTuning for ServedShards {
     fn counts(&self, shard: ShardUid) -> LoadCounts {
         let counters = self.metrics.counts(shard);
         counters.map_or_else(LoadCounts::default, |it| it.counts())
+    }
+
+    fn report(&self, shard: ShardUid) -> Option<LoadReport> {
+        let report = self.meters.report(shard, self.clock.now());
+        report.filter(|_| !self.is_closed(shard))
     }
 
     fn sketch(&self, shard: ShardUid) -> Option<LoadSketch> {

@@ -81,7 +81,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let known = Arc::new(KnownAddresses::new(namespace, options.cluster.shard_port));
     let peers = peers(connector_for(tls.as_ref()), Arc::clone(&known), &own);
     let keeper = clock_keeper(&options, &peers, &registry)?;
-    let served = served_shards(&options, &store, &keys, &keeper, &peers, &registry)?;
+    let served = served_shards(&options, &store, &keys, &keeper, &peers, &own, &registry)?;
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
@@ -156,6 +156,7 @@ fn served_shards(
     keys: &KeyFile,
     keeper: &ClockKeeper,
     peers: &Arc<Peers>,
+    own: &ReplicaId,
     metrics: &Registry,
 ) -> anyhow::Result<Arc<ServedShards>> {
     let shards = ShardRegistry::replicated(
@@ -169,14 +170,19 @@ fn served_shards(
         Arc::clone(peers),
     );
     let limits = limits(&options.limits);
-    Ok(Arc::new(ServedShards {
+    let namespace = &options.cluster.namespace;
+    let reporter = format!("{namespace}/{}/{:016x}", own.pod, own.node);
+    let served = Arc::new(ServedShards {
         registry: Arc::new(shards),
+        meters: anabranch_shard::ShardMeters::new(reporter),
         sketches: ShardSketches::new(&limits.shard),
         histories: anabranch_shard::LoadHistories::default(),
         throttles: Throttles::unlimited_until_configured(limits.shard),
         metrics: ShardMetrics::register(metrics)?,
         clock: Arc::new(SystemClock),
-    }))
+    });
+    served.export(metrics)?;
+    Ok(served)
 }
 
 /// Fails `/readyz` until the returned flag is set. A rollout stops the next pod as soon as this one is ready.

@@ -127,12 +127,14 @@ pub(super) async fn assemble_on(
     keeper.resume(&shards, stored).await;
     let served = Arc::new(ServedShards {
         registry: Arc::new(shards),
+        meters: anabranch_shard::ShardMeters::new("standalone".to_owned()),
         sketches: ShardSketches::new(&limits.shard),
         histories: anabranch_shard::LoadHistories::default(),
         throttles: Throttles::new(limits.shard),
         metrics: ShardMetrics::register(&registry)?,
         clock: Arc::clone(&clock),
     });
+    served.export(&registry)?;
     let states = Arc::new(LocalStates::new(
         Arc::clone(&served.registry),
         restore,

@@ -108,7 +108,7 @@ impl Observer {
     /// The counters of the pods that respond.
     async fn counts(&self, pods: BTreeSet<PodName>) -> HashMap<PodName, Counts> {
         let responses = stream::iter(pods).map(|pod| async move {
-            let loads = self.pods.loads(&pod, &[]).await.ok()?;
+            let loads = self.pods.counters(&pod).await.ok()?;
             let counts = loads.into_iter().map(|load| (load.uid, load.counts));
             Some((pod, counts.collect::<Counts>()))
         });

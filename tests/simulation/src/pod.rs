@@ -104,6 +104,7 @@ impl PodHost {
         let limits = Limits::unlimited();
         let served = ServedShards {
             registry: Arc::clone(&registry),
+            meters: anabranch_shard::ShardMeters::new(String::new()),
             sketches: ShardSketches::new(&limits.shard),
             histories: anabranch_shard::LoadHistories::default(),
             throttles: Throttles::new(limits.shard),

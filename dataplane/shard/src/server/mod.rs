@@ -18,7 +18,7 @@ use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
 use anabranch_shard_api::{
     KeyFile, Malformed, OwnedShardRef, ReadBatch, ReadError, Reader, StateRequest, StateResponse,
-    messages, proto as pb, refused,
+    load_reports, messages, proto as pb, refused,
 };
 use anabranch_store::{LogError, Reserve, Store};
 use futures_util::StreamExt as _;
@@ -70,8 +70,8 @@ impl ShardServer {
         Ok(())
     }
 
-    /// Returns the gRPC service. Creates the metrics of all shards first, so that a shard without load reports zero
-    /// instead of nothing.
+    /// Returns the gRPC service. Creates the metrics of all shards first, so that the leader of a shard without load
+    /// reports zero instead of nothing.
     pub fn into_service(self) -> ShardServiceServer<Self> {
         for shard in self.manifest.all() {
             if let Ok(shard_ref) = messages::shard_from(Some(&shard)) {
@@ -129,7 +129,7 @@ impl ShardServer {
             let added = self.manifest.add(shard_ref.uid, shard).await;
             added.map_err(|error| failed(&error))?;
             registry.register(shard_ref.uid, shard_ref.initial_state(), bootstrap);
-            // A shard without load must report zero, not nothing.
+            // The leader of a shard without load must report zero, not nothing.
             self.served.create_metrics(shard_ref.borrowed());
         }
         let high_watermark = self
@@ -474,12 +474,19 @@ impl ShardService for ShardServer {
     }
 
     async fn loads(&self, request: Request<pb::LoadsRequest>) -> RpcResult<pb::LoadsResponse> {
-        let requested = request.into_inner().sketches_of;
-        let requested = requested.iter().map(|uid| messages::uid_from(uid));
+        let request = request.into_inner();
+        let requested = request
+            .sketches_of
+            .iter()
+            .map(|uid| messages::uid_from(uid));
         let requested: Result<HashSet<_>, _> = requested.collect();
         let requested = requested.map_err(malformed)?;
-        let uids = self.served.metrics.uids().into_iter();
-        let loads = uids.filter_map(|uid| {
+        let uids = if request.is_only_sketched {
+            requested.iter().copied().collect()
+        } else {
+            self.served.metrics.uids()
+        };
+        let loads = uids.into_iter().filter_map(|uid| {
             let counts = self.served.metrics.counts(uid)?.counts();
             let sketch = requested
                 .contains(&uid)
@@ -487,8 +494,14 @@ impl ShardService for ShardServer {
                 .flatten();
             Some(messages::load_to(uid, counts, sketch.as_ref()))
         });
+        let reports = request.with_reports.then(|| self.served.reports());
+        let reports = reports.iter().flatten();
         Ok(Response::new(pb::LoadsResponse {
             loads: loads.collect(),
+            reports: reports
+                .map(|it| load_reports::to_message(it.uid, &it.report))
+                .collect(),
+            reporter: self.served.meters.reporter().to_owned(),
         }))
     }
 

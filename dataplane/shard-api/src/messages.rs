@@ -18,7 +18,8 @@ use crate::read_batch::{EntrySlice, ReadBatch};
 use crate::results::ShardSummary;
 use crate::shard_ref::OwnedShardRef;
 
-/// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` knows from it that nothing was written.
+/// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` knows from it that nothing was written:
+/// AWS's result of a record has no other member for that, and SDKs must see the code `InternalFailure`.
 pub const STORAGE_LOW_MESSAGE: &str =
     "The record was not written: free disk space is below the reserve.";
 
@@ -349,6 +350,7 @@ pub fn refused(reason: pb::refused::Reason, text: impl std::fmt::Display) -> pb:
         text: text.to_string(),
         leader: String::new(),
         is_damage: false,
+        is_storage_low: false,
     }
 }
 
@@ -373,7 +375,10 @@ pub fn append_error_to(error: &AppendError) -> pb::Refused {
         }
         (_, Retry::Later) => refused(Reason::RetryLater, error),
         (_, Retry::AtChildren) => refused(Reason::Closed, error),
-        (_, Retry::Never) => refused(Reason::Failed, error),
+        (_, Retry::Never) => pb::Refused {
+            is_storage_low: matches!(error, AppendError::StorageLow),
+            ..refused(Reason::Failed, error)
+        },
     }
 }
 
@@ -395,10 +400,7 @@ pub fn append_error_from(refused: pb::Refused) -> AppendError {
             AppendError::Unavailable(refused.text)
         }
         Reason::OutcomeUnknown => AppendError::OutcomeUnknown(refused.text),
-        // It has no reason of its own, because gateways of earlier releases would not know one.
-        Reason::Failed if refused.text == AppendError::StorageLow.to_string() => {
-            AppendError::StorageLow
-        }
+        Reason::Failed if refused.is_storage_low => AppendError::StorageLow,
         Reason::Failed => AppendError::Failed(refused.text),
         Reason::Closed => AppendError::Closed {
             children: Vec::new(),

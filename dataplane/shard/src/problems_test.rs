@@ -63,9 +63,8 @@ async fn a_gateway_reports_a_key_that_only_the_pod_has() {
 
 #[test]
 fn a_gateway_recognizes_the_low_disk_of_a_pod() {
-    let refused = messages::append_error_to(&AppendError::StorageLow);
-    // Earlier releases send this text.
-    assert_eq!(refused.text, "free disk space is below the reserve");
+    let mut refused = messages::append_error_to(&AppendError::StorageLow);
+    refused.text.clear();
     let error = messages::append_error_from(refused);
     assert!(matches!(error, AppendError::StorageLow));
 }

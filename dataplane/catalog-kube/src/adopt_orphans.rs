@@ -43,6 +43,7 @@ pub struct PoolShard {
     pub voters: Vec<PodName>,
     /// Leader according to the shard status.
     pub leader: Option<PodName>,
+    pub is_closed: bool,
 }
 
 /// Whether the shard was created for this object, and not for a deleted one with the same name.
@@ -127,6 +128,7 @@ impl KubernetesCatalog {
                 shard: projection::shard(it).ok()?,
                 voters: voters.iter().filter_map(|pod| pod.parse().ok()).collect(),
                 leader: status.and_then(|status| status.leader.as_ref()?.parse().ok()),
+                is_closed: status.is_some_and(|status| status.closed_at.is_some()),
             })
         });
         read.collect()

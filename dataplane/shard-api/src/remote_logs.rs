@@ -22,7 +22,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a request that the pod answers without waiting.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Disk {
     /// The disk's replica number.
     pub node: u64,
@@ -30,6 +30,9 @@ pub struct Disk {
     pub shards: HashSet<ShardUid>,
     /// True if free space is below the reserve. The pod then refuses records.
     pub is_storage_low: bool,
+    /// Size of the pod's store.
+    pub used_bytes: u64,
+    pub free_bytes: u64,
 }
 
 /// A refused or failed call to a shard pod.
@@ -268,6 +271,8 @@ impl RemoteShards {
             node: messages::node_of(&response.disk_uid).ok_or("the pod reported no disk")?,
             shards: shards.map_while(Result::ok).collect(),
             is_storage_low: response.is_storage_low,
+            used_bytes: response.disk_used_bytes,
+            free_bytes: response.disk_free_bytes,
         })
     }
 

@@ -179,7 +179,7 @@ mod tests {
             .running_reshard()
             .expect("one")
             .clone();
-        let operation = next_operations(&accepted.streams[&stream], &reshard)[0];
+        let operation = next_operations(&accepted.streams[&stream], &reshard).remove(0);
         let started = apply(
             &accepted,
             BeginOperations {

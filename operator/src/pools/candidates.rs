@@ -8,7 +8,7 @@ use anabranch_shard_api::Disk;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
-use super::placement::{Candidate, PodHealth};
+use super::placement::{Candidate, PodHealth, Volume};
 
 /// Since 1.35, Kubernetes copies this label from a node to its pods.
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -120,6 +120,15 @@ impl PodHealthTracker {
                     PodHealth::Lost => false,
                     PodHealth::Unreachable => observed.had_volume(&name),
                 },
+                volume: disk.map(|disk| Volume {
+                    used_bytes: disk.used_bytes,
+                    // The reserve is not for records, and may be more than a fifth of a small volume.
+                    free_bytes: if disk.is_storage_low {
+                        0
+                    } else {
+                        disk.free_bytes
+                    },
+                }),
                 pod: name,
                 health,
             }
@@ -211,7 +220,7 @@ mod tests {
         Disk {
             node: 1,
             shards: std::iter::repeat_n(uid, shards).collect::<HashSet<_>>(),
-            is_storage_low: false,
+            ..Disk::default()
         }
     }
 

@@ -1,4 +1,6 @@
-//! How many more replicas each pool can hold. The autoscaler reads it before it splits shards.
+//! How many more replicas of open shards each pool can hold. The autoscaler reads it before it splits shards.
+//!
+//! Only the net change of a reshard counts: the boundaries that it adds, minus those that it removes.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

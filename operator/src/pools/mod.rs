@@ -5,6 +5,7 @@ mod candidates;
 mod free_capacity;
 mod metrics;
 mod observe;
+mod occupancy;
 pub mod placement;
 mod plan;
 mod reconcile;

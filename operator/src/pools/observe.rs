@@ -6,8 +6,8 @@ use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{KubernetesCatalog, PoolShard};
 use anabranch_crds::ShardPool;
 use anabranch_crds::labels::POOL;
-use anabranch_domain::catalog::{ShardStatus, Snapshot};
-use anabranch_domain::{ShardUid, StreamName};
+use anabranch_domain::ShardUid;
+use anabranch_domain::catalog::{ShardStatus, Stream};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
@@ -15,7 +15,8 @@ use kube::api::ListParams;
 use kube::core::DeserializeGuard;
 use tracing::warn;
 
-use super::placement::{PlacedShard, ShardStage};
+use super::occupancy::{StreamOccupancy, occupancy};
+use super::placement::{Occupancy, PlacedShard, ShardStage};
 use crate::resources::set_name;
 use crate::streams::PlacementSpec;
 
@@ -28,6 +29,8 @@ pub(super) struct ObservedPool {
     /// Includes terminating pods.
     pub(super) pods: Vec<Pod>,
     pub(super) shards: Vec<PlacedShard>,
+    /// Replicas of the open shards that running reshards will still create.
+    pub(super) planned_replicas: u32,
     pub(super) streams: u32,
 }
 
@@ -57,21 +60,22 @@ pub(super) async fn observe(
         };
         let set_name = set_name(&name);
         let set = sets.items.iter().find(|set| set.name_any() == set_name);
-        let streams = placements
-            .values()
-            .filter(|placement| placement.pool == name)
-            .count();
         // Includes retained shards of deleted streams. Their pods must stay, so that a new stream can adopt the
         // records.
         let shards = catalog.shards_in_pool(&name).into_iter();
         let serving = catalog.snapshot();
-        let shards = shards.map(|it| {
-            let placement = placements
-                .get(&it.stream)
-                .filter(|placement| placement.pool == name);
-            let load = load(it.shard.uid);
-            placed_shard(it, placement, &serving, load)
+        let of_pool = placements.iter().filter(|(_, it)| it.pool == name);
+        let of_pool = of_pool.map(|(stream_name, placement)| {
+            let stream = serving.stream(stream_name).map(|it| (&**it, occupancy(it)));
+            let factor = placement.factor;
+            (stream_name, PoolStream { factor, stream })
         });
+        let streams: BTreeMap<_, _> = of_pool.collect();
+        let shards = shards.filter_map(|it| {
+            let (stream, load) = (streams.get(&it.stream), load(it.shard.uid));
+            placed_shard(it, stream, load)
+        });
+        let planned = streams.values().map(PoolStream::planned_replicas);
         let is_claim_of_pool =
             |claim: &&PersistentVolumeClaim| claim.labels().get(POOL) == Some(&name);
         let is_pod_of_pool = |pod: &&Pod| pod.labels().get(POOL) == Some(&name);
@@ -85,37 +89,56 @@ pub(super) async fn observe(
                 .collect(),
             pods: pods.items.iter().filter(is_pod_of_pool).cloned().collect(),
             shards: shards.collect(),
-            streams: u32::try_from(streams).unwrap_or(u32::MAX),
+            planned_replicas: planned.fold(0, u32::saturating_add),
+            streams: u32::try_from(streams.len()).unwrap_or(u32::MAX),
             pool,
         })
     });
     Ok(observed.collect())
 }
 
-/// Combines a shard with the `placement` of its stream.
-fn placed_shard(
-    it: PoolShard,
-    placement: Option<&PlacementSpec>,
-    serving: &Snapshot,
-    load: u64,
-) -> PlacedShard {
+/// A `DataStream` of the pool.
+struct PoolStream<'a> {
+    factor: u32,
+    /// `None` until the stream is in the catalog.
+    stream: Option<(&'a Stream, StreamOccupancy)>,
+}
+
+impl PoolStream<'_> {
+    fn planned_replicas(&self) -> u32 {
+        let shards = self.stream.as_ref().map_or(0, |(_, it)| it.planned_shards);
+        shards.saturating_mul(self.factor)
+    }
+}
+
+/// Combines a shard with its stream. `None` for a child whose siblings do not all exist yet: its split has not begun.
+fn placed_shard(it: PoolShard, of: Option<&PoolStream<'_>>, load: u64) -> Option<PlacedShard> {
     let assigned_count = u32::try_from(it.shard.replicas.len()).unwrap_or(1).max(1);
-    let stream: Option<StreamName> = it.stream.parse().ok();
-    let stream = stream.and_then(|stream| serving.streams.get(&stream));
+    let stream = of.and_then(|of| of.stream.as_ref());
     // The `Shard` object alone does not show whether its stream still uses it.
-    let known = stream.and_then(|stream| Some((stream, stream.shards.get(&it.shard.id)?)));
-    let known = known.filter(|(_, shard)| placement.is_some() && shard.uid == it.shard.uid);
-    PlacedShard {
+    let known = stream.and_then(|(stream, occupancy)| {
+        let occupancy = *occupancy.shards.get(&it.shard.uid)?;
+        Some((stream, stream.shards.get(&it.shard.id)?.status, occupancy))
+    });
+    if known.is_none() && it.shard.parent.is_some() && it.shard.replicas.is_empty() {
+        return None;
+    }
+    Some(PlacedShard {
         shard: it.shard.uid,
-        factor: placement.map_or(assigned_count, |placement| placement.factor),
+        factor: of.map_or(assigned_count, |of| of.factor),
         stage: match known {
-            Some((_, shard)) if shard.status == ShardStatus::Creating => ShardStage::Creating,
-            Some((stream, _)) if stream.is_serving() => ShardStage::Serving,
+            Some((_, ShardStatus::Creating, _)) => ShardStage::Creating,
+            Some((stream, ..)) if stream.is_serving() => ShardStage::Serving,
             _ => ShardStage::Retained,
+        },
+        occupancy: match known {
+            Some((.., occupancy)) => occupancy,
+            None if it.is_closed => Occupancy::Closed,
+            None => Occupancy::Open,
         },
         replicas: it.shard.replicas,
         voters: it.voters,
         leader: it.leader,
         load,
-    }
+    })
 }

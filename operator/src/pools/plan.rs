@@ -3,7 +3,7 @@
 use anabranch_domain::{PodName, ShardUid};
 
 use super::observe::ObservedPool;
-use super::placement::{self, Candidate, MoveCause, PodHealth, Pool, PoolLimits};
+use super::placement::{self, Candidate, MoveCause, PodHealth, Pool, PoolLimits, Sizing};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Plan {
@@ -11,7 +11,7 @@ pub(super) struct Plan {
     pub(super) placements: Vec<(ShardUid, Vec<PodName>)>,
     /// Number of new shards that do not fit on the pool's pods.
     pub(super) unassigned_shards: usize,
-    /// How many more replicas fit.
+    /// How many more replicas of open shards fit.
     pub(super) free_replicas: u32,
     pub(super) moves: Moves,
 }
@@ -41,9 +41,10 @@ pub(super) fn current_pods(observed: &ObservedPool) -> u32 {
 /// Number of pods to consider: those that exist, that the pool could need, or that have replicas.
 pub(super) fn candidate_count(observed: &ObservedPool) -> u32 {
     let current_pods = current_pods(observed);
-    let (_, pods) = placement::required_pods(&observed.shards, &[], limits(observed), current_pods);
-    // Each pod can be lost and need a replacement.
-    pods.saturating_mul(2).max(current_pods)
+    let sizing = sizing(observed, false);
+    let (_, pods) = placement::required_pods(&observed.shards, &[], limits(observed), sizing);
+    // Each pod can be lost or full, and need a replacement.
+    pods.saturating_add(pods.max(current_pods))
 }
 
 fn limits(observed: &ObservedPool) -> PoolLimits {
@@ -55,36 +56,28 @@ fn limits(observed: &ObservedPool) -> PoolLimits {
     }
 }
 
-/// How many more replicas fit. If a pod is unreachable, the cluster may have no node for it or for more pods, so only
-/// the reachable ones count. Otherwise the pool can grow to its maximum.
-fn free_replicas(pool: &Pool, limits: PoolLimits, current_pods: u32) -> u32 {
-    let expected_pods = pool.candidates.iter().take(current_pods as usize);
-    let up = expected_pods
-        .filter(|candidate| candidate.health == PodHealth::Up)
-        .count();
-    let up = u32::try_from(up).unwrap_or(u32::MAX);
-    let pods = if up < current_pods {
-        up
-    } else {
-        limits.pods_max.max(current_pods)
-    };
-    let copies = pool.shards.iter().map(|shard| shard.factor);
-    let taken = copies.fold(0, u32::saturating_add);
-    pods.saturating_mul(limits.shards_per_pod)
-        .saturating_sub(taken)
+fn sizing(observed: &ObservedPool, is_draining: bool) -> Sizing {
+    Sizing {
+        current_pods: current_pods(observed),
+        planned_replicas: observed.planned_replicas,
+        is_draining,
+    }
 }
 
-/// `is_steady` says that the health of all pods has been unchanged for a while.
+/// `is_steady` says that the health of all pods has been unchanged for a while, and `is_draining` that the previous plan
+/// emptied pods.
 pub(super) fn plan(
     observed: &ObservedPool,
     candidates: Vec<Candidate>,
     lost_pods: Vec<(PodName, &'static str)>,
     is_steady: bool,
+    is_draining: bool,
 ) -> Plan {
     let limits = limits(observed);
     let current_pods = current_pods(observed);
+    let sizing = sizing(observed, is_draining);
     let (target_pods, pods) =
-        placement::required_pods(&observed.shards, &candidates, limits, current_pods);
+        placement::required_pods(&observed.shards, &candidates, limits, sizing);
     let pool = Pool {
         shards: observed.shards.clone(),
         candidates,
@@ -114,7 +107,7 @@ pub(super) fn plan(
     Plan {
         pods,
         unassigned_shards,
-        free_replicas: free_replicas(&pool, limits, current_pods),
+        free_replicas: placement::free_replicas(&pool, limits, sizing),
         moves: Moves {
             causes,
             leaving_replicas,
@@ -133,70 +126,5 @@ pub(super) fn plan(
             .chain(extended)
             .chain(moved)
             .collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use anabranch_domain::PodName;
-
-    use super::placement::{PlacedShard, ShardStage};
-    use super::*;
-
-    fn pool(up: u32, pods: u32, factors: &[u32]) -> Pool {
-        let candidate = |ordinal| Candidate {
-            pod: format!("pool-{ordinal}")
-                .parse::<PodName>()
-                .expect("a pod's name"),
-            node: None,
-            zone: None,
-            health: if ordinal < up {
-                PodHealth::Up
-            } else {
-                PodHealth::Unreachable
-            },
-            may_have_logs: true,
-        };
-        let shard = |(place, factor): (usize, &u32)| PlacedShard {
-            shard: ShardUid::from_bits(place as u128),
-            factor: *factor,
-            stage: ShardStage::Serving,
-            replicas: Vec::new(),
-            voters: Vec::new(),
-            leader: None,
-            load: 0,
-        };
-        Pool {
-            shards: factors.iter().enumerate().map(shard).collect(),
-            candidates: (0..pods).map(candidate).collect(),
-            target_pods: pods,
-            shards_per_pod: 10,
-        }
-    }
-
-    #[test]
-    fn free_capacity_includes_future_pods_unless_one_is_missing() {
-        for (up, current_pods, pods_max, factors, expected) in [
-            (2, 2, 4, &[1, 1][..], 38),
-            (2, 2, 2, &[3, 3], 14),
-            // The third pod finds no node, so a fourth would not either.
-            (2, 3, 4, &[1], 19),
-            (0, 1, 4, &[], 0),
-            (1, 1, 1, &[5, 5, 5], 0),
-            // The pool has more pods than its maximum, because they still hold replicas.
-            (3, 3, 1, &[1], 29),
-        ] {
-            let limits = PoolLimits {
-                pods_min: 1,
-                pods_max,
-                shards_per_pod: 10,
-            };
-            let pool = pool(up, current_pods, factors);
-            assert_eq!(
-                free_replicas(&pool, limits, current_pods),
-                expected,
-                "{up} of {current_pods} pods up, at most {pods_max}"
-            );
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! Reconciles all pools: observes them, plans, applies the plan and writes their status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -58,6 +58,8 @@ pub struct PoolController {
     pub metrics: PoolMetrics,
     pub free_capacity: Arc<FreeCapacity>,
     pod_health: Mutex<PodHealthTracker>,
+    /// Pools whose last plan emptied pods.
+    draining: Mutex<BTreeSet<String>>,
 }
 
 impl PoolController {
@@ -84,6 +86,7 @@ impl PoolController {
             metrics,
             free_capacity: Arc::default(),
             pod_health: Mutex::default(),
+            draining: Mutex::default(),
         }
     }
 
@@ -105,7 +108,18 @@ impl PoolController {
             pod_health.candidates(&set, pods, &observed_pods, replace_after, now);
         let period = self.timeouts.rebalance_after;
         let is_steady = pod_health.is_steady(&name, &candidates, period, now);
-        plan(observed, candidates, lost_pods, is_steady)
+        let mut draining = self.draining.lock().unwrap_or_else(PoisonError::into_inner);
+        let plan = plan(
+            observed,
+            candidates,
+            lost_pods,
+            is_steady,
+            draining.remove(&name),
+        );
+        if !plan.moves.leaving_pods.is_empty() {
+            draining.insert(name);
+        }
+        plan
     }
 
     fn api<T>(&self) -> kube::Api<T>
@@ -165,6 +179,10 @@ pub async fn reconcile(
     let mut pod_health = pod_health.unwrap_or_else(PoisonError::into_inner);
     for deleted in pod_health.retain_pools(|pool| all_conditions.contains_key(pool)) {
         pools.metrics.remove_pool(&deleted);
+        let draining = pools.draining.lock();
+        draining
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(&deleted);
     }
     Some(all_conditions)
 }

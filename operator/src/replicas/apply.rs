@@ -102,7 +102,7 @@ mod tests {
         let disk = |node| Disk {
             node,
             shards: HashSet::new(),
-            is_storage_low: false,
+            ..Disk::default()
         };
         // Pod 0 has its disk, pod 1 has a new one, and pod 2 does not answer.
         let disks = BTreeMap::from([(pod(0), disk(10)), (pod(1), disk(77))]);

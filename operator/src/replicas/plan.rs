@@ -118,7 +118,7 @@ mod tests {
             let disk = Disk {
                 node,
                 shards,
-                is_storage_low: false,
+                ..Disk::default()
             };
             (pod(ordinal), disk)
         };

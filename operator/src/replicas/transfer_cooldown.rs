@@ -79,7 +79,7 @@ mod tests {
         let disk = |node| Disk {
             node,
             shards: HashSet::new(),
-            is_storage_low: false,
+            ..Disk::default()
         };
         let disks = |node| BTreeMap::from([(pod.clone(), disk(node))]);
         let start = Instant::now();

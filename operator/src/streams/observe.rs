@@ -190,6 +190,7 @@ mod tests {
                 .map(|uid| ShardUid::from_bits(*uid))
                 .collect::<HashSet<_>>(),
             is_storage_low,
+            ..Disk::default()
         }
     }
 

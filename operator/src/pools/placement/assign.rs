@@ -3,7 +3,7 @@
 use anabranch_domain::{PodName, ShardUid};
 
 use super::pod_loads::PodLoads;
-use super::pool::{Candidate, PodHealth, Pool};
+use super::pool::{Candidate, PodHealth, Pool, REPLICAS_PER_POD_MAX, replicas_of};
 
 /// Includes pods that do not run yet: a new pool has no others.
 fn is_eligible(candidate: &Candidate) -> bool {
@@ -12,20 +12,36 @@ fn is_eligible(candidate: &Candidate) -> bool {
 
 /// Chooses pods for each new shard: on different nodes and zones where possible, and with the lowest load. The first
 /// pod becomes the leader. It is the one that leads the fewest shards. Shards that do not fit are left out.
+///
+/// The places of the pool as a whole decide whether a shard fits. If the free ones are on too few pods, other pods are
+/// overcommitted until replicas have moved. So a split never waits for a copy.
 pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
     let mut loads = PodLoads::of(pool);
+    let staying = pool.candidates.iter().take(pool.target_pods as usize);
+    let pods = u32::try_from(staying.filter(|it| is_eligible(it)).count()).unwrap_or(u32::MAX);
+    let existing = pool.shards.iter().filter(|it| !it.replicas.is_empty());
+    let mut places = (pods.saturating_mul(pool.shards_per_pod))
+        .saturating_sub(replicas_of(existing.clone().filter(|it| it.takes_place())));
+    let mut room =
+        (pods.saturating_mul(REPLICAS_PER_POD_MAX)).saturating_sub(replicas_of(existing));
     let mut assigned = Vec::new();
     for shard in pool.shards.iter().filter(|it| it.replicas.is_empty()) {
+        let needed_places = if shard.takes_place() { shard.factor } else { 0 };
+        if needed_places > places || shard.factor > room {
+            continue;
+        }
         let mut chosen = Vec::new();
         while chosen.len() < shard.replica_count() {
-            let Some(index) = loads.best_target(&chosen, is_eligible) else {
+            let Some(index) = loads.best_pod(shard, &chosen, is_eligible) else {
                 break;
             };
             chosen.push(index);
         }
         if chosen.len() < shard.replica_count() {
-            break;
+            continue;
         }
+        places -= needed_places;
+        room -= shard.factor;
         chosen.sort_unstable_by_key(|index| (loads.leaders(*index), *index));
         for (position, index) in chosen.iter().enumerate() {
             loads.add(*index, shard, position == 0);
@@ -49,7 +65,7 @@ pub fn add_missing_replicas(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
             continue;
         }
         while on.len() < shard.replica_count() {
-            let Some(index) = loads.best_target(&on, is_eligible) else {
+            let Some(index) = loads.best_target(shard, &on, is_eligible) else {
                 break;
             };
             loads.add(index, shard, false);

@@ -48,7 +48,8 @@ fn chain(pool: &Pool, from: usize, is_end: impl Fn(usize) -> bool) -> Option<Vec
         }
         for (shard_index, shard) in pool.shards.iter().enumerate() {
             let indexes = pool.indexes_of(&shard.replicas);
-            if shard.stage != ShardStage::Serving || indexes.first() != Some(&current) {
+            let counts = shard.stage == ShardStage::Serving && !shard.is_closed();
+            if !counts || indexes.first() != Some(&current) {
                 continue;
             }
             for to in indexes {

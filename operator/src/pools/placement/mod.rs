@@ -17,8 +17,10 @@ mod pool_size;
 
 pub use assign::{add_missing_replicas, assign_new_shards};
 pub use moves::{MoveCause, PlacementChange, plan_moves};
-pub use pool::{Candidate, PlacedShard, PodHealth, Pool, ShardStage};
-pub use pool_size::{PoolLimits, required_pods};
+pub use pool::{Candidate, Occupancy, PlacedShard, PodHealth, Pool, ShardStage, Volume};
+pub use pool_size::{PoolLimits, Sizing, free_replicas, required_pods};
 
+#[cfg(test)]
+mod capacity_test;
 #[cfg(test)]
 mod moves_test;

@@ -97,7 +97,7 @@ impl<'a> ActiveMoves<'a> {
             let index = candidate.pod.ordinal() as usize;
             candidate.health == PodHealth::Up && !self.receiving.contains(&index)
         };
-        let target = self.loads.best_target(on, is_free)?;
+        let target = self.loads.best_target(shard, on, is_free)?;
         self.loads.add(target, shard, false);
         self.receiving.insert(target);
         Some(target)
@@ -105,7 +105,8 @@ impl<'a> ActiveMoves<'a> {
 }
 
 /// Removes replicas of a shard that has more than its replication factor. It removes those on lost pods first, then
-/// those on pods that will be removed, those that share a node or zone, and those on the pods with the highest load.
+/// those on pods that will be removed or are overcommitted, those that share a node or zone, and those on the pods with
+/// the highest load.
 fn remove_replicas(
     pool: &Pool,
     loads: &PodLoads<'_>,
@@ -125,6 +126,7 @@ fn remove_replicas(
             (
                 pool.candidates[index].health == PodHealth::Lost,
                 !pool.stays(index),
+                !shard.is_closed() && loads.is_overcommitted(index),
                 Reverse(loads.colocated_pairs(&rest)),
                 loads.weight(index),
                 loads.replicas(index),
@@ -237,9 +239,9 @@ fn with_replica_on(
     }
 }
 
-/// The best single move: one that puts replicas on more nodes or zones, or else evens out the load. Each move reduces
-/// the sum of the squared loads, so moves end. If both pods have a similar number of replicas, the move must pay for
-/// the copy: it must shift at least an eighth of the pod's load.
+/// The best single move: one that relieves an overcommitted pod, puts replicas on more nodes or zones, or else evens out
+/// the load. Each move of the last kind reduces the sum of the squared loads, so moves end. If both pods have a similar
+/// number of replicas, it must pay for the copy: it must shift at least an eighth of the pod's load.
 fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange> {
     let mut best = None;
     for shard in pool
@@ -253,10 +255,10 @@ fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange
         for from in &on {
             let remaining_pods: Vec<_> = on.iter().copied().filter(|it| it != from).collect();
             let is_free = |candidate: &Candidate| {
-                candidate.health == PodHealth::Up
-                    && !on.contains(&(candidate.pod.ordinal() as usize))
+                let index = candidate.pod.ordinal() as usize;
+                candidate.health == PodHealth::Up && !on.contains(&index) && !loads.is_full(index)
             };
-            let Some(to) = loads.best_target(&remaining_pods, is_free) else {
+            let Some(to) = loads.best_target(shard, &remaining_pods, is_free) else {
                 continue;
             };
             let moved: Vec<_> = remaining_pods.iter().copied().chain([to]).collect();
@@ -265,8 +267,12 @@ fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange
             let improvement = difference.saturating_sub(weight);
             let is_fewer = loads.replicas(*from) >= loads.replicas(to) + 2;
             let pays_off = is_fewer || improvement >= loads.weight(*from).div_ceil(8);
-            let is_better = after < before || (after == before && improvement > 0 && pays_off);
+            let evens_out = !shard.is_closed() && after == before && improvement > 0 && pays_off;
+            let relieves = !shard.is_closed() && loads.is_overcommitted(*from);
+            let is_better = relieves || after < before || evens_out;
             let rank = (
+                relieves,
+                after <= before,
                 before.0.saturating_sub(after.0),
                 before.1.saturating_sub(after.1),
                 weight.saturating_mul(improvement),

@@ -23,6 +23,7 @@ pub(super) fn shard_on(uid: u128, on: &[u32], factor: u32) -> PlacedShard {
         } else {
             ShardStage::Serving
         },
+        occupancy: Occupancy::Open,
         load: 0,
         replicas,
     }
@@ -36,6 +37,7 @@ pub(super) fn candidates(count: u32) -> Vec<Candidate> {
         zone: None,
         health: PodHealth::Up,
         may_have_logs: false,
+        volume: None,
     };
     (0..count).map(candidate).collect()
 }
@@ -46,7 +48,7 @@ pub(super) fn ordinals(placed: &[(ShardUid, Vec<PodName>)]) -> Vec<Vec<u32>> {
         .collect()
 }
 
-fn pool(shards: Vec<PlacedShard>, pods: u32) -> Pool {
+pub(super) fn pool(shards: Vec<PlacedShard>, pods: u32) -> Pool {
     Pool {
         shards,
         candidates: candidates(pods),
@@ -72,7 +74,7 @@ fn apply_changes(pool: &mut Pool, changes: &[PlacementChange]) {
 }
 
 /// Each shard adopts its assigned pods if all of them answer, and its first pod leads.
-fn adopt_assignments(pool: &mut Pool) {
+pub(super) fn adopt_assignments(pool: &mut Pool) {
     let is_up: BTreeMap<_, _> = pool
         .candidates
         .iter()
@@ -86,7 +88,7 @@ fn adopt_assignments(pool: &mut Pool) {
     }
 }
 
-fn loads(pool: &Pool) -> Vec<usize> {
+pub(super) fn loads(pool: &Pool) -> Vec<usize> {
     let held = |candidate: &Candidate| {
         let shards = pool.shards.iter();
         shards
@@ -97,7 +99,7 @@ fn loads(pool: &Pool) -> Vec<usize> {
 }
 
 /// Applies moves until none is left, and returns the number of copied replicas.
-fn move_until_done(pool: &mut Pool, is_steady: bool) -> usize {
+pub(super) fn move_until_done(pool: &mut Pool, is_steady: bool) -> usize {
     let mut added = 0;
     for _ in 0..2_000 {
         let changes = plan_moves(pool, is_steady);

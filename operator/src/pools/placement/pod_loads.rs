@@ -1,12 +1,14 @@
 //! Number and load of the replicas on each pod, and the best pod for the next replica.
 
-use super::pool::{Candidate, PlacedShard, Pool};
+use super::pool::{Candidate, PlacedShard, Pool, REPLICAS_PER_POD_MAX, is_nearly_full};
 
 /// Vectors by pod ordinal.
 #[derive(Debug)]
 pub(super) struct PodLoads<'a> {
     pool: &'a Pool,
+    /// Without those of closed shards, as are `weights` and `leaders`.
     replicas: Vec<u32>,
+    all_replicas: Vec<u32>,
     weights: Vec<u64>,
     leaders: Vec<u32>,
 }
@@ -16,6 +18,7 @@ impl<'a> PodLoads<'a> {
         let mut loads = Self {
             pool,
             replicas: vec![0; pool.candidates.len()],
+            all_replicas: vec![0; pool.candidates.len()],
             weights: vec![0; pool.candidates.len()],
             leaders: vec![0; pool.candidates.len()],
         };
@@ -30,6 +33,10 @@ impl<'a> PodLoads<'a> {
     }
 
     pub(super) fn add(&mut self, index: usize, shard: &PlacedShard, leads: bool) {
+        self.all_replicas[index] += 1;
+        if shard.is_closed() {
+            return;
+        }
         self.replicas[index] += 1;
         self.weights[index] = self.weights[index].saturating_add(shard.weight());
         self.leaders[index] += u32::from(leads);
@@ -48,33 +55,62 @@ impl<'a> PodLoads<'a> {
         self.leaders[index]
     }
 
-    pub(super) fn has_capacity(&self, index: usize) -> bool {
-        self.pool.stays(index) && self.replicas[index] < self.pool.shards_per_pod
+    /// Whether the pod has more replicas of open shards than places.
+    pub(super) fn is_overcommitted(&self, index: usize) -> bool {
+        self.replicas[index] > self.pool.shards_per_pod
     }
 
-    /// The best pod for another replica of a shard that is on `on`: on a different node and zone if possible, then with
-    /// the lowest load.
+    /// Whether the pod's volume is nearly full, or it has nearly all the replicas that a pod takes.
+    pub(super) fn is_full(&self, index: usize) -> bool {
+        let volume = self.pool.candidates[index].volume;
+        volume.is_some_and(|it| is_nearly_full(it.used_bytes, it.size_bytes()))
+            || is_nearly_full(self.all_replicas[index].into(), REPLICAS_PER_POD_MAX.into())
+    }
+
+    fn has_place_for(&self, shard: &PlacedShard, index: usize) -> bool {
+        shard.is_closed() || self.replicas[index] < self.pool.shards_per_pod
+    }
+
+    /// The best pod with a place for another replica of `shard`, which is on `on`.
     pub(super) fn best_target(
         &self,
+        shard: &PlacedShard,
         on: &[usize],
         is_allowed: impl Fn(&Candidate) -> bool,
     ) -> Option<usize> {
-        let eligible = self
-            .pool
-            .candidates
-            .iter()
-            .enumerate()
-            .filter(|(index, candidate)| {
-                !on.contains(index) && self.has_capacity(*index) && is_allowed(candidate)
-            });
-        let indexes = eligible.map(|(index, _)| index);
-        indexes.min_by_key(|index| {
-            let with: Vec<_> = on.iter().copied().chain([*index]).collect();
+        self.best_pod(shard, on, |candidate| {
+            is_allowed(candidate) && self.has_place_for(shard, candidate.pod.ordinal() as usize)
+        })
+    }
+
+    /// The best pod for another replica of `shard`, which is on `on`: if possible one that is not full, has a place, and
+    /// is on a different node and zone. Then the one with the lowest load.
+    pub(super) fn best_pod(
+        &self,
+        shard: &PlacedShard,
+        on: &[usize],
+        is_allowed: impl Fn(&Candidate) -> bool,
+    ) -> Option<usize> {
+        let eligible = (0..self.pool.candidates.len()).filter(|index| {
+            !on.contains(index)
+                && self.pool.stays(*index)
+                && is_allowed(&self.pool.candidates[*index])
+        });
+        eligible.min_by_key(|&index| {
+            let with: Vec<_> = on.iter().copied().chain([index]).collect();
+            let has_place = self.has_place_for(shard, index);
+            let load = match (shard.is_closed(), has_place) {
+                (true, _) => (0, 0),
+                (false, true) => (self.weights[index], self.replicas[index]),
+                (false, false) => (0, self.replicas[index]),
+            };
             (
+                self.is_full(index),
+                !has_place,
                 self.colocated_pairs(&with),
-                self.weights[*index],
-                self.replicas[*index],
-                *index,
+                load,
+                self.all_replicas[index],
+                index,
             )
         })
     }

@@ -12,6 +12,28 @@ pub enum PodHealth {
     Lost,
 }
 
+/// Replicas that a pool takes for each of its pods, closed ones included. Each needs memory until it expires.
+pub(super) const REPLICAS_PER_POD_MAX: u32 = 2_500;
+
+/// Whether `used` is more than four fifths of `size`. A pod counts as full then, because its open shards still grow.
+pub(super) fn is_nearly_full(used: u64, size: u64) -> bool {
+    u128::from(used) * 5 > u128::from(size) * 4
+}
+
+/// The volume of a pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Volume {
+    pub used_bytes: u64,
+    pub free_bytes: u64,
+}
+
+impl Volume {
+    /// Without the files of others, if the file system is shared.
+    pub(super) fn size_bytes(self) -> u64 {
+        self.used_bytes.saturating_add(self.free_bytes)
+    }
+}
+
 /// A pod that exists, or that the pool could create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
@@ -23,6 +45,8 @@ pub struct Candidate {
     pub health: PodHealth,
     /// Whether its disk may have a shard's log.
     pub may_have_logs: bool,
+    /// `None` if the pod does not answer.
+    pub volume: Option<Volume>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +57,17 @@ pub enum ShardStage {
     Serving,
     /// No process serves the shard: its stream was deleted with its records retained, or is being deleted or adopted.
     Retained,
+}
+
+/// How a shard counts against `shardsPerPod`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occupancy {
+    /// Each replica takes a place.
+    Open,
+    /// The shard accepts records, but the pool needs no place for it: its reshard frees one by a merge.
+    Temporary,
+    /// The shard is closed, or its children are about to replace it. It only uses bytes.
+    Closed,
 }
 
 /// A shard of the pool and its assigned pods.
@@ -48,6 +83,7 @@ pub struct PlacedShard {
     /// Last known leader.
     pub leader: Option<PodName>,
     pub stage: ShardStage,
+    pub occupancy: Occupancy,
     /// Average bytes per second over the last minutes. 0 if unknown.
     pub load: u64,
 }
@@ -57,9 +93,20 @@ const LOAD_UNIT: u64 = 128 * 1024;
 
 impl PlacedShard {
     /// Weight of one replica: 1, plus its load in whole units. Rounding keeps small changes of the load from moving
-    /// replicas.
+    /// replicas. A closed shard weighs nothing.
     pub(super) fn weight(&self) -> u64 {
+        if self.is_closed() {
+            return 0;
+        }
         1 + self.load.saturating_add(LOAD_UNIT / 2) / LOAD_UNIT
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.occupancy == Occupancy::Closed
+    }
+
+    pub(super) fn takes_place(&self) -> bool {
+        self.occupancy == Occupancy::Open
     }
 
     /// Replication factor, at least 1.
@@ -85,6 +132,11 @@ impl PlacedShard {
     }
 }
 
+/// The number of replicas that the shards have when all are assigned.
+pub(super) fn replicas_of<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> u32 {
+    shards.map(|it| it.factor).fold(0, u32::saturating_add)
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
     pub shards: Vec<PlacedShard>,
@@ -92,7 +144,7 @@ pub struct Pool {
     pub candidates: Vec<Candidate>,
     /// Pods with this ordinal or a higher one will be removed, and receive no replicas.
     pub target_pods: u32,
-    /// Maximum number of replicas on one pod.
+    /// Places for replicas of open shards on each pod.
     pub shards_per_pod: u32,
 }
 
@@ -194,6 +246,7 @@ mod tests {
                 voters: pods(voters),
                 leader: None,
                 stage: ShardStage::Serving,
+                occupancy: Occupancy::Open,
                 load: 0,
             };
             assert_eq!(shard.tolerates_eviction(), can, "{voters} of {factor}");

@@ -1,0 +1,182 @@
+//! Which shards of a stream count against `shardsPerPod`. Pure.
+//!
+//! A stream needs a place for each shard that is open after its running reshard, and for no other. So a reshard that adds
+//! no shards in the end is possible in a full pool, although it splits before it merges.
+
+use std::collections::BTreeMap;
+
+use anabranch_domain::ShardUid;
+use anabranch_domain::catalog::{ReshardKind, ShardStatus, Stream};
+
+use super::placement::Occupancy;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct StreamOccupancy {
+    pub(super) shards: BTreeMap<ShardUid, Occupancy>,
+    /// Places that the running reshard needs for shards that it has not created yet.
+    pub(super) planned_shards: u32,
+}
+
+pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
+    let mut places = shard_count_after_reshard(stream);
+    let is_growing = places.is_none_or(|after| after > stream.open_shard_count());
+    let shards = stream.shards.values().map(|shard| {
+        let occupancy = match shard.status {
+            ShardStatus::Sealing | ShardStatus::Closed { .. } => Occupancy::Closed,
+            // Merges must also work in a pool that has more shards than places.
+            ShardStatus::Creating if !is_growing => Occupancy::Temporary,
+            _ if places == Some(0) => Occupancy::Temporary,
+            _ => {
+                places = places.map(|left| left - 1);
+                Occupancy::Open
+            }
+        };
+        (shard.uid, occupancy)
+    });
+    let shards = shards.collect();
+    StreamOccupancy {
+        shards,
+        planned_shards: places.unwrap_or(0),
+    }
+}
+
+/// `None` if no reshard is running.
+fn shard_count_after_reshard(stream: &Stream) -> Option<u32> {
+    let reshard = stream.running_reshard().filter(|_| stream.is_serving())?;
+    let open = stream.open_shard_count();
+    Some(match &reshard.kind {
+        ReshardKind::Split { .. } => open + 1,
+        ReshardKind::Merge { .. } => open.saturating_sub(1),
+        ReshardKind::Uniform { target } => *target,
+        ReshardKind::Boundaries { added, removed } => {
+            let starts = stream.open_shards.iter().map(|(range, _)| range.start());
+            let others = starts.filter(|key| {
+                added.binary_search(key).is_err() && removed.binary_search(key).is_err()
+            });
+            u32::try_from(others.count() + added.len()).unwrap_or(u32::MAX)
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::catalog::{
+        Account, BeginOperations, Change, CreateStream, FinishOperations, FinishedOperation,
+        NewOperation, SetShardBoundaries, Snapshot, StreamBecameActive, StreamMode,
+    };
+    use anabranch_domain::quota::Limits;
+    use anabranch_domain::reshard::next_operations;
+    use anabranch_domain::{HashKey, StreamName, StreamUid, Timestamp};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const UID: StreamUid = StreamUid::from_bits(1);
+
+    fn name() -> StreamName {
+        "clicks".parse().expect("a name")
+    }
+
+    fn apply(snapshot: &mut Snapshot, change: impl Into<Change>) {
+        let now = Timestamp::from_secs(1_700_000_000);
+        *snapshot = snapshot.apply(&change.into(), now).expect("accepted").0;
+    }
+
+    fn with_shards(count: usize) -> Snapshot {
+        let id = "000000000000".parse().expect("an account");
+        let account = Account::new(id, "us-east-1".parse().expect("a region"));
+        let mut snapshot = Snapshot::new(account, Limits::unlimited());
+        let create = CreateStream {
+            name: name(),
+            uid: UID,
+            mode: StreamMode::Provisioned,
+            shard_uids: (1..).map(ShardUid::from_bits).take(count).collect(),
+            tags: BTreeMap::new(),
+            max_record_size_kib: None,
+            warm_throughput_mibps: None,
+            record_distribution: None,
+        };
+        apply(&mut snapshot, create);
+        apply(
+            &mut snapshot,
+            StreamBecameActive {
+                name: name(),
+                uid: UID,
+            },
+        );
+        snapshot
+    }
+
+    /// Begins or finishes the next operations. Returns false if no reshard is running.
+    fn step(snapshot: &mut Snapshot, uids: &mut impl Iterator<Item = ShardUid>) -> bool {
+        let stream = Stream::clone(&snapshot.streams[&name()]);
+        let Some(running) = stream.running_reshard() else {
+            return false;
+        };
+        let operations = next_operations(&stream, running).into_iter();
+        let operations = operations.map(|operation| NewOperation {
+            child_uids: uids.by_ref().take(operation.child_count()).collect(),
+            operation,
+        });
+        let finished = running.running.iter().map(|it| FinishedOperation {
+            epoch: it.epoch,
+            last_arrival: Timestamp::EPOCH,
+        });
+        let (stream, uid, reshard) = (name(), UID, running.id);
+        if running.running.is_empty() {
+            let operations = operations.collect();
+            apply(
+                snapshot,
+                BeginOperations {
+                    stream,
+                    uid,
+                    reshard,
+                    operations,
+                },
+            );
+        } else {
+            let finished = finished.collect();
+            apply(
+                snapshot,
+                FinishOperations {
+                    stream,
+                    uid,
+                    reshard,
+                    finished,
+                },
+            );
+        }
+        true
+    }
+
+    proptest! {
+        #[test]
+        fn a_stream_needs_the_places_of_its_result_throughout_a_reshard(
+            before in 1_usize..40,
+            added in prop::collection::btree_set(any::<u128>(), 1..40),
+            is_removed in prop::collection::vec(any::<bool>(), 40),
+        ) {
+            let mut snapshot = with_shards(before);
+            let boundaries = snapshot.streams[&name()].open_shards.iter().skip(1);
+            let removed = boundaries.zip(is_removed).filter(|it| it.1);
+            let removed: Vec<_> = removed.map(|((range, _), _)| range.start()).collect();
+            let after = before + added.len() - removed.len();
+            let added = added.into_iter().map(HashKey::new).collect();
+            let reason = "a test".to_owned();
+            apply(&mut snapshot, SetShardBoundaries { stream: name(), added, removed, decided_on: None, reason });
+            let mut uids = (1_000..).map(ShardUid::from_bits);
+            loop {
+                let stream = &snapshot.streams[&name()];
+                let found = occupancy(stream);
+                let open = stream.shards.values().filter(|it| found.shards[&it.uid] == Occupancy::Open);
+                let open: Vec<_> = open.collect();
+                prop_assert_eq!(open.len() + found.planned_shards as usize, after);
+                let waits_for_a_place = open.iter().any(|it| it.status == ShardStatus::Creating);
+                prop_assert!(after > before || !waits_for_a_place);
+                if !step(&mut snapshot, &mut uids) {
+                    break;
+                }
+            }
+        }
+    }
+}

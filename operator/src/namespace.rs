@@ -6,11 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_catalog::autoscaler::ConsumerLags;
 use anabranch_catalog::{Catalog, Executor, Reconciler, StreamChange, stream_changes};
 use anabranch_catalog_kube::{
     CatalogConfig, KubernetesCatalog, NewStreamDefaults, Restored, Role, follow_pod_addresses,
 };
-use anabranch_consumers::{ConsumerLag, ConsumerMetrics, ConsumerMonitor};
+use anabranch_consumers::{ConsumerLag, ConsumerMetrics, ConsumerMonitor, known_lags};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::quota::Limits;
 use anabranch_net::{InternalTls, connector_for};
@@ -79,14 +80,15 @@ impl Tasks {
             .spawn(self.shutdown.clone().run_until_cancelled_owned(task));
     }
 
-    /// Measures how far the consumers are behind. Returns the latest results for the status of the streams.
+    /// Measures how far the consumers are behind. Returns the latest results for the status of the streams, and for the
+    /// autoscaler.
     fn monitor_consumers(
         &self,
         catalog: &Arc<KubernetesCatalog>,
         pods: &Arc<RemoteShards>,
         clock: &Arc<dyn Clock>,
         metrics: ConsumerMetrics,
-    ) -> Arc<ConsumerLagStatus> {
+    ) -> (Arc<ConsumerLagStatus>, Arc<ConsumerLags>) {
         let monitor = ConsumerMonitor {
             shards: Arc::clone(pods) as Arc<dyn ShardClient>,
             states: Arc::clone(pods) as Arc<dyn StateClient>,
@@ -96,10 +98,15 @@ impl Tasks {
         let status = Arc::new(ConsumerLagStatus::default());
         let (catalog, reported) = (Arc::clone(catalog), Arc::clone(&status));
         let snapshot = move || catalog.snapshot();
-        let report = move |lags: &[ConsumerLag]| reported.replace(lags);
+        let for_scaling = Arc::new(ConsumerLags::default());
+        let measured = Arc::clone(&for_scaling);
+        let report = move |lags: &[ConsumerLag]| {
+            reported.replace(lags);
+            measured.replace(known_lags(lags));
+        };
         self.tracker
             .spawn(monitor.run(snapshot, report, self.shutdown.clone()));
-        status
+        (status, for_scaling)
     }
 
     async fn stop(self) {
@@ -177,19 +184,19 @@ impl Namespace {
             settings.pool_timeouts(),
             metrics.pools.clone(),
         );
-        let consumer_metrics = metrics.consumers.clone();
-        let consumer_lags = tasks.monitor_consumers(&catalog, &remote, &clock, consumer_metrics);
+        let (consumer_lags, lags_for_scaling) =
+            tasks.monitor_consumers(&catalog, &remote, &clock, metrics.consumers.clone());
         tasks.spawn(self.pipes(&consumer_lags).run());
         let autoscaling_reports = Arc::new(StatusCache::default());
-        let prometheus = options.prometheus(&self.name, settings);
         let autoscaling = Autoscaling::new(
             events.clone(),
             Arc::clone(&catalog),
             clock,
-            prometheus.map(Prometheus::new).transpose()?,
+            self.prometheus()?,
             Arc::clone(&remote),
             Arc::clone(&autoscaling_reports),
             Arc::clone(&pools.free_capacity),
+            lags_for_scaling,
             metrics.autoscaling.clone(),
         );
         let interval = Duration::from_secs(options.autoscaling_interval);
@@ -218,6 +225,12 @@ impl Namespace {
             let _ = timeout(RECONCILE_INTERVAL, versions.changed()).await;
             tokio::time::sleep(DEBOUNCE).await;
         }
+    }
+
+    fn prometheus(&self) -> anyhow::Result<Option<Prometheus>> {
+        let options = self.process.options.prometheus(&self.name, &self.settings);
+        let prometheus = options.map(|options| Prometheus::new(options, &self.name));
+        prometheus.transpose()
     }
 
     fn pipes(&self, lags: &Arc<ConsumerLagStatus>) -> PipeController {

@@ -77,7 +77,7 @@ pub struct Options {
     )]
     pub admin_listen: SocketAddr,
 
-    /// URL of Prometheus. Without it, the autoscaler reads the metrics of the pods
+    /// URL of Prometheus, optionally with query parameters. Without it, the autoscaler asks the shard pods
     #[arg(long, value_name = "URL", env = "ANABRANCH_PROMETHEUS_URL")]
     pub prometheus_url: Option<String>,
 
@@ -174,9 +174,8 @@ impl Options {
         let user = self.prometheus_username.clone();
         let mut labels = self.prometheus_label.clone();
         if self.watch == Watch::AllNamespaces {
-            // Two namespaces can have streams of the same name.
+            // It would hide the pods of all other namespaces.
             labels.retain(|(name, _)| name != NAMESPACE_LABEL);
-            labels.push((NAMESPACE_LABEL.to_owned(), namespace.to_owned()));
         }
         Some(PrometheusOptions {
             url: self.prometheus_url.clone().filter(|url| !url.is_empty())?,
@@ -206,16 +205,14 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_prometheus_is_queried_by_namespace_label() {
+    fn an_operator_of_all_namespaces_ignores_the_namespace_label() {
         let url = "--prometheus-url=http://it";
         let labels = "--prometheus-label=namespace=own,cluster=a";
         let own = prometheus_options(&[url, labels], "own").expect("options");
         assert_eq!(own.labels[0], ("namespace".to_owned(), "own".to_owned()));
         let other =
             prometheus_options(&[url, labels, "--watch=AllNamespaces"], "other").expect("options");
-        let expected = [("cluster", "a"), ("namespace", "other")];
-        let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        assert_eq!(other.labels, expected);
+        assert_eq!(other.labels, [("cluster".to_owned(), "a".to_owned())]);
     }
 
     #[test]

@@ -71,6 +71,14 @@ impl ConsumerLag {
     }
 }
 
+/// The stream, the name and the lag of each consumer whose lag is known in at least one shard.
+pub fn known_lags(lags: &[ConsumerLag]) -> impl Iterator<Item = (StreamName, String, Duration)> {
+    lags.iter().filter_map(|it| {
+        let lag = Duration::from_secs(it.lower_bound()?.seconds);
+        Some((it.stream.clone()?, it.consumer.clone(), lag))
+    })
+}
+
 /// Measures the lag of all applications with `leases`.
 pub async fn measure(
     snapshot: &Snapshot,

@@ -29,8 +29,8 @@ pub const GET_RECORDS_BYTES_MAX: u64 = 10 * 1024 * 1024;
 pub const TAGS_PER_RESOURCE_MAX: usize = 50;
 /// Initial shards of an on-demand stream. Quotas page: 4 MB/s for a new stream.
 pub const ON_DEMAND_SHARD_COUNT_DEFAULT: u32 = 4;
-/// Maximum shards of an on-demand stream. Quotas page: 200 MB/s of writes in the large regions.
-pub const ON_DEMAND_SHARD_COUNT_MAX: u32 = 200;
+/// Maximum shards of an on-demand stream. Quotas page: 10 GB/s of writes in the large regions.
+pub const ON_DEMAND_SHARD_COUNT_MAX: u32 = 10_000;
 /// Completed reshards that the catalog keeps per stream. Our own limit; AWS does not show them.
 pub const RESHARD_HISTORY_MAX: usize = 32;
 /// Concurrent splits and merges per stream. Our own limit: high enough to double 64 shards in a few rounds, and low
@@ -58,7 +58,7 @@ pub struct Limits {
     pub on_demand_streams_per_account: Option<u32>,
     /// Streams per account that are being created at the same time. `CreateStream`.
     pub creating_streams: Option<u32>,
-    /// Maximum `TargetShardCount` of `UpdateShardCount`.
+    /// Maximum `TargetShardCount` of `UpdateShardCount`. The autoscaler keeps to it too.
     pub shards_per_stream: Option<u32>,
     /// Calls of `UpdateShardCount` per stream in 24 hours.
     pub shard_count_updates_per_day: Option<u32>,

@@ -2,15 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
+use anabranch_domain::ShardUid;
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::{LoadCounts, ShardUid};
 
 pub trait ShardTuning: Send + Sync {
-    /// Accepted and refused writes since the process started.
-    fn counts(&self, shard: ShardUid) -> LoadCounts;
-
     /// The recent load of a shard. `None` if it is idle or closed.
     fn report(&self, shard: ShardUid) -> Option<LoadReport>;
 

@@ -2,21 +2,15 @@
 
 use std::collections::{HashMap, HashSet};
 
+use anabranch_domain::ShardUid;
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::{LoadCounts, ShardUid};
 use anabranch_shard_api::ShardTuning;
 
 use crate::local_shards::ServedShards;
 
 impl ShardTuning for ServedShards {
-    /// A shard without counters had no writes.
-    fn counts(&self, shard: ShardUid) -> LoadCounts {
-        let counters = self.metrics.counts(shard);
-        counters.map_or_else(LoadCounts::default, |it| it.counts())
-    }
-
     fn report(&self, shard: ShardUid) -> Option<LoadReport> {
         let report = self.meters.report(shard, self.clock.now());
         report.filter(|_| !self.is_closed(shard))

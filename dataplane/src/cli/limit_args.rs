@@ -54,7 +54,7 @@ pub(super) struct LimitArgs {
     #[arg(long, value_name = "COUNT|off", env = "ANABRANCH_SHARDS_PER_ACCOUNT", value_parser = parse_count_limit::<u32>)]
     shards_per_account: Option<LimitSetting<u32>>,
 
-    /// Maximum shards per stream when scaling with UpdateShardCount [AWS: 10000]
+    /// Maximum shards per stream, for UpdateShardCount and the autoscaler [AWS: 10000]
     #[arg(long, value_name = "COUNT|off", env = "ANABRANCH_SHARDS_PER_STREAM", value_parser = parse_count_limit::<u32>)]
     shards_per_stream: Option<LimitSetting<u32>>,
 

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use anabranch_domain::autoscale::Plan;
 use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
+use super::observe::Measurement;
+
 /// Metrics with a `stream` label. The series of a stream end when it is deleted or not scaled any more.
 #[derive(Debug, Clone)]
 pub struct AutoscalingMetrics {
@@ -13,8 +15,10 @@ pub struct AutoscalingMetrics {
     recommended_shards: IntGaugeVec,
     hot_keys: IntGaugeVec,
     limited: IntGaugeVec,
+    unmeasured: IntGaugeVec,
     reshards: IntCounterVec,
-    pub(super) prometheus_failures: IntCounter,
+    prometheus_failures: IntCounter,
+    pod_queries: IntCounter,
     /// Streams that have series.
     streams: std::sync::Arc<std::sync::Mutex<BTreeSet<String>>>,
 }
@@ -29,7 +33,7 @@ impl AutoscalingMetrics {
         let load = GaugeVec::new(
             Opts::new(
                 "anabranch_autoscaler_load_shards",
-                "Write load of the stream, including throttled records, as the number of shards that it would fill",
+                "Write load of the stream, including throttled records but not their retries, as the number of shards that it would fill",
             ),
             &["stream"],
         )?;
@@ -42,8 +46,13 @@ impl AutoscalingMetrics {
         )?;
         let prometheus_failures = IntCounter::new(
             "anabranch_autoscaler_prometheus_failures_total",
-            "Checks without metrics from Prometheus",
+            "Checks in which the query of Prometheus failed, or in which it had lacked a running pod for 30 s",
         )?;
+        let pod_queries = IntCounter::new(
+            "anabranch_autoscaler_pod_queries_total",
+            "Calls to shard pods for load reports of which Prometheus had no fresh sample",
+        )?;
+        registry.register(Box::new(pod_queries.clone()))?;
         registry.register(Box::new(load.clone()))?;
         registry.register(Box::new(reshards.clone()))?;
         registry.register(Box::new(prometheus_failures.clone()))?;
@@ -51,6 +60,7 @@ impl AutoscalingMetrics {
             load,
             reshards,
             prometheus_failures,
+            pod_queries,
             open_shards: gauge("anabranch_autoscaler_open_shards", "Open shards")?,
             recommended_shards: gauge(
                 "anabranch_autoscaler_recommended_shards",
@@ -63,6 +73,10 @@ impl AutoscalingMetrics {
             limited: gauge(
                 "anabranch_autoscaler_limited",
                 "Whether a limit keeps the stream from the number of shards that the load requires",
+            )?,
+            unmeasured: gauge(
+                "anabranch_autoscaler_unmeasured_shards",
+                "Open shards whose load is unknown",
             )?,
             streams: std::sync::Arc::default(),
         })
@@ -79,6 +93,10 @@ impl AutoscalingMetrics {
             i64::try_from(plan.hot_keys.len()).unwrap_or(i64::MAX),
         );
         set(&self.limited, plan.limited_by.is_some().into());
+        set(
+            &self.unmeasured,
+            i64::try_from(plan.unmeasured).unwrap_or(i64::MAX),
+        );
         // Prometheus misses the first increase of a counter that does not start at 0.
         self.reshards.with_label_values(&[stream]);
         let mut streams = self
@@ -86,6 +104,12 @@ impl AutoscalingMetrics {
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
         streams.insert(stream.to_owned());
+    }
+
+    pub(super) fn count(&self, measurement: &Measurement) {
+        self.pod_queries.inc_by(measurement.asked_pods as u64);
+        let failures = measurement.is_prometheus_failing.into();
+        self.prometheus_failures.inc_by(failures);
     }
 
     pub(super) fn resharded(&self, stream: &str) {
@@ -107,6 +131,7 @@ impl AutoscalingMetrics {
                 &self.recommended_shards,
                 &self.hot_keys,
                 &self.limited,
+                &self.unmeasured,
             ] {
                 let _ = family.remove_label_values(&labels);
             }

@@ -1,9 +1,9 @@
 //! Autoscaling in a cluster: measures all streams every few seconds, and splits and merges shards to fit their load.
 //!
 //! ```text
-//!  Prometheus ─┐
-//!  pods ───────┴► observe ─► StreamAutoscaler (crate anabranch-catalog) ─► Reshard, Event
-//!                                   └► status ─► StatusCache ─► streams::reconcile ─► DataStream.status
+//!  Prometheus ─► samples ─┐
+//!  pods ──────────────────┴► pod_load ─► observe ─► StreamAutoscaler (crate anabranch-catalog) ─► Reshard, Event
+//!                                                    └► status ─► StatusCache ─► streams::reconcile ─► DataStream.status
 //! ```
 //!
 //! **Invariant:** only `streams` writes the status of a `DataStream`. It reads the autoscaler's part from
@@ -11,9 +11,11 @@
 
 mod metrics;
 mod observe;
+mod pod_load;
 mod policy;
 mod prometheus;
 mod reconcile;
+mod samples;
 mod status;
 mod status_cache;
 

@@ -1,143 +1,223 @@
-//! Measures the write load of all shards: with one Prometheus query, or from the counters of the pods while Prometheus
-//! does not respond.
+//! Measures the load of the autoscaled shards: with one Prometheus query, and from the pods that it does not cover.
+//!
+//! All pods are asked at the same time, so a silent pod costs a round one timeout, however many streams it serves.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use anabranch_catalog::autoscaler::{LoadSource, ReplicaMeter};
-use anabranch_domain::autoscale::{Reading, Sketches};
-use anabranch_domain::catalog::{Shard, Snapshot, Stream};
-use anabranch_domain::{LoadCounts, PodName, ShardId, ShardUid, Timestamp};
-use anabranch_shard_api::{RemoteShards, ShardClient as _};
-use futures_util::future;
-use futures_util::stream::{self, StreamExt as _};
-use tracing::warn;
+use anabranch_domain::autoscale::Reading;
+use anabranch_domain::load_sketch::LoadSketch;
+use anabranch_domain::{PodName, ShardUid, Timestamp};
+use anabranch_process::Clock;
+use anabranch_shard_api::RemoteShards;
+use futures_util::future::join_all;
+use tokio::time::timeout;
+use tracing::{info, warn};
 
-use super::prometheus::{Prometheus, Readings};
+use super::pod_load::{NoReports, PodLoad, Response};
+use super::prometheus::Prometheus;
+use super::status::Sources;
 
-/// Pods that are queried at the same time.
-const CONCURRENT_PODS_MAX: usize = 16;
+const POD_TIMEOUT: Duration = Duration::from_secs(3);
+/// For a pod that did not respond to its last call.
+const SILENT_POD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The counters of one pod, by shard.
-type Counts = HashMap<ShardUid, LoadCounts>;
-
-/// The load of all shards at the last measurement, and the way to their sketches.
-pub(super) struct Observer {
-    prometheus: Option<Prometheus>,
-    pods: Arc<RemoteShards>,
-    /// Rates from the counters of the pods.
-    meter: ReplicaMeter,
-    latest: Result<Readings, Fallback>,
+/// An open shard to measure.
+pub(super) struct MeasuredShard {
+    pub uid: ShardUid,
+    pub opened_at: Timestamp,
+    /// All pods that may lead it or serve its reads.
+    pub pods: Vec<PodName>,
 }
 
-/// The measurement of a round without Prometheus.
-struct Fallback {
-    /// Why Prometheus gave no metrics.
-    failure: String,
-    readings: BTreeMap<ShardUid, Reading>,
+/// The load of all pods at the last measurement, and the way to their sketches.
+pub(super) struct Observer {
+    prometheus: Option<Prometheus>,
+    remote: Arc<RemoteShards>,
+    pods: BTreeMap<PodName, PodLoad>,
+    /// Pods that did not respond to their last call.
+    silent: HashSet<PodName>,
+    query_failure: Option<String>,
+    /// Whether the last measurement had a failure of Prometheus, which is logged once.
+    is_failing: bool,
+}
+
+/// What a measurement took.
+pub(super) struct Measurement {
+    pub asked_pods: usize,
+    pub is_prometheus_failing: bool,
 }
 
 impl Observer {
-    pub(super) fn new(prometheus: Option<Prometheus>, pods: Arc<RemoteShards>) -> Self {
+    pub(super) fn new(prometheus: Option<Prometheus>, remote: Arc<RemoteShards>) -> Self {
         Self {
             prometheus,
-            pods,
-            meter: ReplicaMeter::default(),
-            latest: Ok(Readings::new()),
+            remote,
+            pods: BTreeMap::new(),
+            silent: HashSet::new(),
+            query_failure: None,
+            is_failing: false,
         }
     }
 
-    /// Why the last measurement is not from Prometheus. None if it is.
-    pub(super) fn prometheus_failure(&self) -> Option<&str> {
-        let fallback = self.latest.as_ref().err();
-        fallback.map(|fallback| fallback.failure.as_str())
-    }
-
-    /// Measures all shards of the snapshot.
-    pub(super) async fn measure(&mut self, snapshot: &Snapshot, now: Timestamp) {
-        let response = match &self.prometheus {
-            Some(prometheus) => prometheus.readings(now).await,
-            None => Err(anyhow::anyhow!("no Prometheus is configured")),
-        };
-        self.latest = match response {
-            Ok(readings) => Ok(readings),
-            Err(failure) => {
-                let failure = format!("{failure:#}");
-                // Logged once per outage.
-                if self.latest.is_ok() {
-                    warn!(
-                        failure,
-                        "no metrics from Prometheus, using the metrics of the pods"
-                    );
-                }
-                Err(Fallback {
-                    failure,
-                    readings: self.query_pods(snapshot, now).await,
-                })
-            }
-        };
-    }
-
-    async fn query_pods(
+    pub(super) async fn measure(
         &mut self,
-        snapshot: &Snapshot,
-        now: Timestamp,
-    ) -> BTreeMap<ShardUid, Reading> {
-        let shards: Vec<_> = snapshot
-            .streams
-            .values()
-            .flat_map(|stream| stream.shards.values())
-            .filter(|shard| shard.status.is_routable())
-            .collect();
-        self.meter
-            .retain(&shards.iter().map(|shard| shard.uid).collect());
-        let pods = shards.iter().flat_map(|shard| &shard.replicas).cloned();
-        let by_pod = self.counts(pods.collect()).await;
-        let readings = shards.into_iter().filter_map(|shard| {
-            let replicas = shard.replicas.iter().map(|pod| {
-                // A pod has no counters for a shard that it has not served yet.
-                let of_shard =
-                    |counts: &Counts| counts.get(&shard.uid).copied().unwrap_or_default();
-                (pod, by_pod.get(pod).map(of_shard))
-            });
-            Some((shard.uid, self.meter.read(shard.uid, replicas, now)?))
-        });
-        readings.collect()
-    }
-
-    /// The counters of the pods that respond.
-    async fn counts(&self, pods: BTreeSet<PodName>) -> HashMap<PodName, Counts> {
-        let responses = stream::iter(pods).map(|pod| async move {
-            let loads = self.pods.counters(&pod).await.ok()?;
-            let counts = loads.into_iter().map(|load| (load.uid, load.counts));
-            Some((pod, counts.collect::<Counts>()))
-        });
-        let responses = responses.buffer_unordered(CONCURRENT_PODS_MAX);
-        responses.filter_map(future::ready).collect().await
-    }
-}
-
-impl LoadSource for Observer {
-    fn reading(&mut self, stream: &Stream, shard: &Shard, _: Timestamp) -> Option<Reading> {
-        match &self.latest {
-            Ok(readings) => {
-                let name = (stream.name.as_str().to_owned(), shard.id);
-                readings.get(&name).copied()
+        shards: &[&MeasuredShard],
+        clock: &dyn Clock,
+    ) -> Measurement {
+        let mut newest_shards = BTreeMap::<&PodName, Timestamp>::new();
+        for shard in shards {
+            for pod in &shard.pods {
+                let newest = newest_shards.entry(pod).or_insert(shard.opened_at);
+                *newest = shard.opened_at.max(*newest);
             }
-            Err(fallback) => fallback.readings.get(&shard.uid).copied(),
+        }
+        self.pods.retain(|pod, _| newest_shards.contains_key(pod));
+        self.silent.retain(|pod| newest_shards.contains_key(pod));
+        let queried = match &self.prometheus {
+            Some(prometheus) if !shards.is_empty() => Some(prometheus.samples(clock.now()).await),
+            _ => None,
+        };
+        let (mut samples, failure) = match queried.transpose() {
+            Ok(samples) => (samples, None),
+            Err(failure) => (None, Some(format!("{failure:#}"))),
+        };
+        self.query_failure = failure;
+        let now = clock.now();
+        let uncovered = newest_shards.iter().filter(|(pod, opened_at)| {
+            let known = self.pods.get(**pod).zip(samples.as_ref());
+            !known.is_some_and(|(load, samples)| load.is_covered(samples, **opened_at, now))
+        });
+        let responses = join_all(uncovered.map(|(pod, _)| self.reports_of(pod))).await;
+        let asked_pods = responses.len();
+        let mut responses: HashMap<_, _> = responses.into_iter().collect();
+        for pod in newest_shards.into_keys() {
+            let response = responses.remove(pod);
+            if let Some(response) = &response {
+                self.note(pod, *response != Err(NoReports::NoResponse));
+            }
+            let load = self.pods.entry(pod.clone()).or_default();
+            load.update(samples.as_mut(), response, now);
+        }
+        self.log_failure(now);
+        Measurement {
+            asked_pods,
+            is_prometheus_failing: self.is_failing,
         }
     }
 
-    async fn sketches(&self, stream: &Stream, shards: &[ShardId], now: Timestamp) -> Sketches {
-        let mut found = Vec::new();
-        for id in shards {
-            found.extend(stream.shards.get(id).cloned());
+    /// `None` if the load is unknown.
+    pub(super) fn reading(&self, shard: &MeasuredShard) -> Option<Reading> {
+        let reading = |pod| self.pods.get(pod)?.reading(shard.uid, shard.opened_at);
+        Reading::of_replicas(shard.pods.iter().map(reading))
+    }
+
+    /// The state of the sources for these shards.
+    pub(super) fn sources<'a>(
+        &self,
+        shards: impl IntoIterator<Item = &'a MeasuredShard>,
+        now: Timestamp,
+    ) -> Sources {
+        let names: HashSet<_> = shards.into_iter().flat_map(|it| &it.pods).collect();
+        let pods = self.pods.iter().filter(|(pod, _)| names.contains(pod));
+        Sources {
+            has_prometheus: self.prometheus.is_some(),
+            prometheus_failure: self.prometheus_failure(pods.clone(), now),
+            pod_without_reports: pods
+                .filter_map(|(pod, load)| Some((pod.clone(), load.no_reports()?)))
+                .next(),
         }
-        let sketches = stream::iter(found).map(|shard| async move {
-            let sketch = self.pods.load_sketch(&shard, now).await;
-            sketch.map(|sketch| (shard.id, sketch))
+    }
+
+    /// The sketches of these shards, with one call to each pod that takes their puts and has not just been silent.
+    pub(super) async fn sketches(
+        &mut self,
+        shards: &[&MeasuredShard],
+        now: Timestamp,
+    ) -> HashMap<ShardUid, LoadSketch> {
+        let mut by_pod = BTreeMap::<&PodName, Vec<ShardUid>>::new();
+        for shard in shards {
+            let has_sketch = |pod: &&PodName| {
+                self.pods
+                    .get(*pod)
+                    .is_some_and(|load| load.has_writes(shard.uid) && load.no_reports().is_none())
+            };
+            for pod in shard.pods.iter().filter(has_sketch) {
+                by_pod.entry(pod).or_default().push(shard.uid);
+            }
+        }
+        let calls = by_pod.iter().map(|(pod, uids)| {
+            let call = self.remote.sketches(pod, uids);
+            self.in_time(pod, call)
         });
-        let sketches = sketches.buffer_unordered(CONCURRENT_PODS_MAX);
-        sketches.filter_map(future::ready).collect().await
+        let responses = join_all(calls).await;
+        let mut heaviest = HashMap::<ShardUid, LoadSketch>::new();
+        for (pod, response) in by_pod.into_keys().zip(responses) {
+            self.note(pod, response.is_some());
+            // After a change of the leader, two pods have a sketch.
+            for (uid, sketch) in response.into_iter().flatten() {
+                let before = heaviest.get(&uid).map_or(0.0, |it| it.weight(now));
+                if sketch.weight(now) > before {
+                    heaviest.insert(uid, sketch);
+                }
+            }
+        }
+        heaviest
+    }
+
+    async fn reports_of<'a>(&self, pod: &'a PodName) -> (&'a PodName, Response) {
+        let response = match self.in_time(pod, self.remote.reports(pod)).await {
+            Some(Some(reports)) => Ok(reports),
+            Some(None) => Err(NoReports::EarlierRelease),
+            None => Err(NoReports::NoResponse),
+        };
+        (pod, response)
+    }
+
+    async fn in_time<T, E>(
+        &self,
+        pod: &PodName,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Option<T> {
+        let limit = if self.silent.contains(pod) {
+            SILENT_POD_TIMEOUT
+        } else {
+            POD_TIMEOUT
+        };
+        timeout(limit, call).await.ok()?.ok()
+    }
+
+    fn note(&mut self, pod: &PodName, has_responded: bool) {
+        if has_responded {
+            self.silent.remove(pod);
+        } else {
+            self.silent.insert(pod.clone());
+        }
+    }
+
+    /// Why Prometheus does not provide the reports of `pods`.
+    fn prometheus_failure<'a>(
+        &self,
+        mut pods: impl Iterator<Item = (&'a PodName, &'a PodLoad)>,
+        now: Timestamp,
+    ) -> Option<String> {
+        if let Some(failure) = &self.query_failure {
+            return Some(format!("the query of Prometheus fails: {failure}"));
+        }
+        let (pod, gap) = pods.find_map(|(pod, load)| Some((pod, load.lasting_gap(now)?)))?;
+        Some(format!("Prometheus has {gap} of pod {pod}"))
+    }
+
+    fn log_failure(&mut self, now: Timestamp) {
+        let failure = self.prometheus_failure(self.pods.iter(), now);
+        match (&failure, self.is_failing) {
+            (Some(failure), false) => {
+                warn!(failure, "metrics missing in Prometheus, asking the pods")
+            }
+            (None, true) => info!("no more failures of Prometheus"),
+            _ => {}
+        }
+        self.is_failing = failure.is_some();
     }
 }

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog::autoscaler::{
-    Capacity, PersistSchedule, ScalingAction, ScalingTarget, StreamAutoscaler,
+    ConsumerLags, Observation, PersistSchedule, ScalingAction, ScalingTarget, StreamAutoscaler,
+    headroom,
 };
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_crds::DataStream;
 use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_domain::{StreamUid, Timestamp};
+use anabranch_domain::autoscale::{Policy, Sketches, WriteLimits};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
+use anabranch_domain::{ShardId, StreamUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_shard_api::RemoteShards;
 use kube::{Resource as _, ResourceExt};
@@ -21,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::metrics::AutoscalingMetrics;
-use super::observe::Observer;
+use super::observe::{MeasuredShard, Observer};
 use super::prometheus::Prometheus;
 use super::status_cache::{StatusCache, StreamReport};
 use super::{policy, status};
@@ -39,9 +42,19 @@ pub struct Autoscaling {
     events: EventRecorder,
     status_cache: Arc<StatusCache>,
     capacities: Arc<FreeCapacity>,
+    lags: Arc<ConsumerLags>,
     metrics: AutoscalingMetrics,
     observer: Observer,
     streams: BTreeMap<StreamUid, StreamState>,
+}
+
+/// An autoscaled stream at the start of a round.
+struct ScaledStream<'a> {
+    object: &'a DataStream,
+    stream: Arc<Stream>,
+    policy: Policy,
+    limits: WriteLimits,
+    shards: BTreeMap<ShardId, MeasuredShard>,
 }
 
 struct StreamState {
@@ -61,6 +74,7 @@ impl Autoscaling {
         pods: Arc<RemoteShards>,
         status_cache: Arc<StatusCache>,
         capacities: Arc<FreeCapacity>,
+        lags: Arc<ConsumerLags>,
         metrics: AutoscalingMetrics,
     ) -> Self {
         Self {
@@ -69,6 +83,7 @@ impl Autoscaling {
             events,
             status_cache,
             capacities,
+            lags,
             metrics,
             observer: Observer::new(prometheus, pods),
             streams: BTreeMap::new(),
@@ -89,31 +104,42 @@ impl Autoscaling {
     }
 
     async fn scale_all(&mut self) {
-        let snapshot = self.catalog.snapshot();
-        self.observer.measure(&snapshot, self.clock.now()).await;
-        if self.observer.prometheus_failure().is_some() {
-            self.metrics.prometheus_failures.inc();
-        }
         let objects = self.catalog.data_streams();
         let names: BTreeSet<_> = objects.iter().map(ResourceExt::name_any).collect();
         self.status_cache.retain(&names);
+        let scaled: Vec<_> = objects.iter().filter_map(|it| self.scaled(it)).collect();
+        let snapshot = self.catalog.snapshot();
         let uids: BTreeSet<_> = snapshot.streams.values().map(|stream| stream.uid).collect();
         self.streams.retain(|stream, _| uids.contains(stream));
-        let mut scaled = BTreeSet::new();
+        let shards: Vec<_> = scaled.iter().flat_map(|it| it.shards.values()).collect();
+        let measurement = self.observer.measure(&shards, &*self.clock).await;
+        self.metrics.count(&measurement);
         // The streams of a pool share its capacity, so each reshard leaves less for the streams after it.
         let mut capacities = self.capacities.all();
-        for object in &objects {
-            scaled.extend(self.scale(object, &mut capacities).await);
+        let observations = self.observe(&scaled, &capacities);
+        let to_sketch = scaled
+            .iter()
+            .zip(&observations)
+            .flat_map(|(it, observation)| {
+                let ids = observation.shards_to_sketch.iter();
+                ids.filter_map(|id| it.shards.get(id))
+            });
+        let to_sketch: Vec<_> = to_sketch.collect();
+        let mut sketches = self.observer.sketches(&to_sketch, self.clock.now()).await;
+        for (stream, observation) in scaled.iter().zip(observations) {
+            let own = observation
+                .shards_to_sketch
+                .iter()
+                .filter_map(|id| Some((*id, sketches.remove(&stream.shards.get(id)?.uid)?)));
+            let own = own.collect();
+            self.scale(stream, observation, &own, &mut capacities).await;
         }
-        self.metrics.retain(&scaled);
+        let labels = scaled.iter().map(|it| it.stream.name.as_str().to_owned());
+        self.metrics.retain(&labels.collect());
     }
 
-    /// Returns the name of the stream if autoscaling is on.
-    async fn scale(
-        &mut self,
-        object: &DataStream,
-        capacities: &mut BTreeMap<String, u32>,
-    ) -> Option<String> {
+    /// The stream of `object`, if it is serving and autoscaled. Clears the report of a stream that is not autoscaled.
+    fn scaled<'a>(&self, object: &'a DataStream) -> Option<ScaledStream<'a>> {
         let name = object.name_any();
         let stream = self.catalog.stream_of(&name).filter(|it| it.is_serving())?;
         let limits = policy::limits(object);
@@ -121,24 +147,64 @@ impl Autoscaling {
             self.status_cache.write(&name, StreamReport::default());
             return None;
         };
-        let placement = PlacementSpec::of(object);
-        let free_replicas = capacities.get_mut(&placement.pool);
-        let target = ScalingTarget {
-            stream: &stream,
+        let mut voters = self.catalog.reported_voters(&stream.name);
+        let open = stream.open_shards.iter().filter_map(|(_, id)| {
+            let shard = stream.shards.get(&id)?;
+            // While replicas move, the leader may be on a pod that the shard is leaving.
+            let mut pods = voters.remove(&id).unwrap_or_default();
+            pods.retain(|pod| !shard.replicas.contains(pod));
+            pods.extend(shard.replicas.iter().cloned());
+            let measured = MeasuredShard {
+                uid: shard.uid,
+                opened_at: shard.opened_at.unwrap_or(shard.created),
+                pods,
+            };
+            Some((id, measured))
+        });
+        Some(ScaledStream {
+            shards: open.collect(),
+            object,
+            stream,
             policy,
             limits,
-            capacity: free_replicas.as_deref().map_or(Capacity::Unknown, |free| {
-                Capacity::Shards(free / placement.factor.max(1))
-            }),
-            is_dry_run: is_dry_run(object),
-        };
-        let now = self.clock.now();
+        })
+    }
+
+    /// Gives each stream's autoscaler the readings of its shards, and the lag of its consumers if that is new.
+    fn observe(
+        &mut self,
+        scaled: &[ScaledStream<'_>],
+        capacities: &BTreeMap<String, u32>,
+    ) -> Vec<Observation> {
+        let (snapshot, now) = (self.catalog.snapshot(), self.clock.now());
+        let mut lags = self.lags.take_new();
+        let observations = scaled.iter().map(|it| {
+            let state = self.streams.entry(it.stream.uid);
+            let state = state.or_insert_with(|| StreamState::resume(it.object, now));
+            if let Some(lags) = &mut lags {
+                let lags = lags.remove(&it.stream.name).unwrap_or_default();
+                state.autoscaler.observe_lags(lags, now);
+            }
+            let reading = |shard: &Shard| self.observer.reading(it.shards.get(&shard.id)?);
+            let target = it.target(&snapshot, capacities);
+            state.autoscaler.observe(&target, reading, now)
+        });
+        observations.collect()
+    }
+
+    async fn scale(
+        &mut self,
+        scaled: &ScaledStream<'_>,
+        observation: Observation,
+        sketches: &Sketches,
+        capacities: &mut BTreeMap<String, u32>,
+    ) {
+        let (object, stream) = (scaled.object, &scaled.stream);
+        let (name, now) = (object.name_any(), self.clock.now());
+        let target = scaled.target(&self.catalog.snapshot(), capacities);
         let state = self.streams.entry(stream.uid);
         let state = state.or_insert_with(|| StreamState::resume(object, now));
-        let decision = state
-            .autoscaler
-            .decide(&target, &mut self.observer, now)
-            .await;
+        let decision = state.autoscaler.decide(&target, observation, sketches, now);
         let label = stream.name.as_str();
         self.metrics.show(label, &decision.plan);
         let must_persist = decision.action.is_reshard() || state.persisted.is_none();
@@ -149,18 +215,20 @@ impl Autoscaling {
         let reported = previous.as_ref().and_then(|report| report.status.as_ref());
         let report = status::report(
             &decision,
-            self.observer.prometheus_failure(),
+            &self.observer.sources(scaled.shards.values(), now),
             state.persisted.clone(),
             reported.or(status_of(object)),
             now,
         );
         self.status_cache.write(&name, report);
         let ScalingAction::Reshard(change) = decision.action else {
-            return Some(label.to_owned());
+            return;
         };
-        if let Some(free) = free_replicas {
-            let taken = decision.plan.new_shards().saturating_mul(placement.factor);
-            *free = free.saturating_sub(taken);
+        let placement = PlacementSpec::of(object);
+        if let Some(free) = capacities.get_mut(&placement.pool) {
+            let plan = &decision.plan;
+            let added = plan.shards_after().saturating_sub(plan.open_shards);
+            *free = free.saturating_sub(added.saturating_mul(placement.factor));
         }
         let reason = change.reason.clone();
         match self.catalog.commit(change.into()).await {
@@ -171,7 +239,22 @@ impl Autoscaling {
             }
             Err(failure) => warn!(stream = name, %failure, reason, "reshard failed, retrying"),
         }
-        Some(label.to_owned())
+    }
+}
+
+impl ScaledStream<'_> {
+    /// `capacities` has the free replicas of each pool.
+    fn target(&self, snapshot: &Snapshot, capacities: &BTreeMap<String, u32>) -> ScalingTarget<'_> {
+        let placement = PlacementSpec::of(self.object);
+        let free_replicas = capacities.get(&placement.pool);
+        let free_shards = free_replicas.map(|free| free / placement.factor.max(1));
+        ScalingTarget {
+            stream: &self.stream,
+            policy: self.policy.clone(),
+            limits: self.limits,
+            headroom: headroom(snapshot, &self.stream, free_shards),
+            is_dry_run: is_dry_run(self.object),
+        }
     }
 }
 
@@ -184,9 +267,7 @@ impl StreamState {
             .as_deref()
             .and_then(|json| serde_json::from_str(json).ok());
         Self {
-            autoscaler: history.map_or_else(StreamAutoscaler::default, |history| {
-                StreamAutoscaler::resume(history, now)
-            }),
+            autoscaler: history.map_or_else(StreamAutoscaler::default, StreamAutoscaler::resume),
             persist_schedule: PersistSchedule::new(PERSIST_INTERVAL, now),
             persisted,
         }

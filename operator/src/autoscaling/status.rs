@@ -4,18 +4,28 @@ use anabranch_catalog::autoscaler::{DRY_RUN, ScalingAction, ScalingDecision};
 use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_domain::Timestamp;
-use anabranch_domain::autoscale::Hold;
+use anabranch_domain::autoscale::Plan;
+use anabranch_domain::{PodName, Timestamp};
 
+use super::pod_load::NoReports;
 use super::status_cache::StreamReport;
 
 /// The relative change of the load that updates the status. Each update is a write to the Kubernetes API.
 const LOAD_CHANGE_MIN: f64 = 0.1;
 
+/// The state of the sources of one stream's load.
+#[derive(Debug, Default)]
+pub(super) struct Sources {
+    pub has_prometheus: bool,
+    pub prometheus_failure: Option<String>,
+    /// One of the pods that were asked in vain.
+    pub pod_without_reports: Option<(PodName, NoReports)>,
+}
+
 /// `before` is the previous `status.autoscaling`, and `memory` the persisted history.
 pub(super) fn report(
     decision: &ScalingDecision,
-    prometheus_failure: Option<&str>,
+    sources: &Sources,
     memory: Option<String>,
     before: Option<&AutoscalingStatus>,
     now: Timestamp,
@@ -23,7 +33,7 @@ pub(super) fn report(
     StreamReport {
         conditions: vec![
             scaling_limited(decision),
-            metrics(decision, prometheus_failure),
+            metrics(&decision.plan, sources),
             hot_key(decision),
         ],
         status: Some(status(decision, memory, before, now)),
@@ -90,27 +100,30 @@ fn scaling_limited(decision: &ScalingDecision) -> ConditionUpdate {
     }
 }
 
-fn metrics(decision: &ScalingDecision, prometheus_failure: Option<&str>) -> ConditionUpdate {
+fn metrics(plan: &Plan, sources: &Sources) -> ConditionUpdate {
     let kind = ConditionType::MetricsAvailable;
-    let unmeasured = decision.plan.unmeasured;
-    match prometheus_failure {
-        Some(failure) => ConditionUpdate::does_not_hold(
+    // Without a silent pod, only a new shard is unmeasured, and only until the next round.
+    let silent = sources.pod_without_reports.as_ref();
+    let unknown = silent.filter(|_| plan.unmeasured > 0).map(|(pod, cause)| {
+        let (unknown, open) = (plan.unmeasured, plan.open_shards);
+        format!("the load of {unknown} of {open} open shards is unknown, so no shards are merged: pod {pod} {cause}")
+    });
+    let fallback = sources.prometheus_failure.as_ref();
+    let fallback = fallback.map(|failure| format!("asking the shard pods, because {failure}"));
+    let problems: Vec<_> = unknown.into_iter().chain(fallback).collect();
+    if !problems.is_empty() {
+        return ConditionUpdate::does_not_hold(
             kind,
             Reason::MetricsUnavailable,
-            format!(
-                "using the metrics of the pods, because Prometheus provides none: {failure}. Check the prometheus values of the chart"
-            ),
-        ),
-        None if decision.plan.hold == Some(Hold::Unmeasured) => ConditionUpdate::does_not_hold(
-            kind,
-            Reason::MetricsUnavailable,
-            format!(
-                "Prometheus has no recent samples of {unmeasured} of {} open shards: shards are not merged until it has",
-                decision.plan.open_shards
-            ),
-        ),
-        None => ConditionUpdate::holds(kind, Reason::AsExpected, "Prometheus provides the metrics"),
+            problems.join("; "),
+        );
     }
+    let message = if sources.has_prometheus {
+        "Prometheus and the shard pods provide the load"
+    } else {
+        "the shard pods provide the load, because no Prometheus is configured"
+    };
+    ConditionUpdate::holds(kind, Reason::AsExpected, message)
 }
 
 fn hot_key(decision: &ScalingDecision) -> ConditionUpdate {
@@ -134,7 +147,7 @@ fn hot_key(decision: &ScalingDecision) -> ConditionUpdate {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::autoscale::Plan;
+    use anabranch_crds::condition::ConditionStatus;
     use anabranch_domain::catalog::SetShardBoundaries;
 
     use super::*;
@@ -152,19 +165,39 @@ mod tests {
         };
         ScalingDecision {
             plan: Plan {
-                splits: Vec::new(),
-                merges: Vec::new(),
                 open_shards: 1,
                 desired_shards,
                 load: 1.0,
-                refused_share: 0.0,
-                unmeasured: 0,
-                hold: None,
-                limited_by: None,
-                hot_keys: Vec::new(),
-                next_merge_at: None,
+                ..Plan::default()
             },
             action: action(change),
+        }
+    }
+
+    #[test]
+    fn metrics_are_unavailable_if_prometheus_fails_or_a_silent_pod_hides_a_load() {
+        let silent = || Some(("p-1".parse().expect("a name"), NoReports::NoResponse));
+        for (unmeasured, failure, pod_without_reports, problem) in [
+            (0, None, None, None),
+            (1, None, None, None),
+            (0, None, silent(), None),
+            (1, None, silent(), Some("pod p-1 does not respond")),
+            (0, Some("it is down"), None, Some("because it is down")),
+        ] {
+            let plan = Plan {
+                unmeasured,
+                ..Plan::default()
+            };
+            let sources = Sources {
+                has_prometheus: failure.is_some(),
+                prometheus_failure: failure.map(str::to_owned),
+                pod_without_reports,
+            };
+            let condition = metrics(&plan, &sources);
+            let is_available = condition.status == ConditionStatus::True;
+            assert_eq!(is_available, problem.is_none(), "{condition:?}");
+            let ending = problem.unwrap_or("no Prometheus is configured");
+            assert!(condition.message.ends_with(ending), "{condition:?}");
         }
     }
 

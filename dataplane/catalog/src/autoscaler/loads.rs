@@ -1,22 +1,26 @@
 //! Combines the shards of a stream with their readings.
 
-use anabranch_domain::autoscale::{Policy, Reading, ShardLoad, StreamLoads, WriteLimits};
-use anabranch_domain::catalog::{Shard, Stream, StreamStatus};
-use anabranch_domain::quota::{ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX};
+use anabranch_domain::autoscale::{Headroom, Policy, Reading, ShardLoad, StreamLoads, WriteLimits};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream, StreamStatus};
+use anabranch_domain::quota::{
+    ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX, cap_shards,
+};
 
-/// How many additional shards the cluster can host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Capacity {
-    Shards(u32),
-    /// Unknown or unlimited.
-    Unknown,
+/// How many more open shards `stream` may have. `pool` is what its pods can take, if that is known.
+pub fn headroom(snapshot: &Snapshot, stream: &Stream, pool: Option<u32>) -> Headroom {
+    let per_stream = cap_shards(snapshot.limits.shards_per_stream);
+    Headroom {
+        stream: Some(per_stream.saturating_sub(stream.open_shard_count())),
+        account: Some(snapshot.shards_left()),
+        pool,
+    }
 }
 
 /// The open shards of a stream, with their readings.
 pub(super) fn stream_loads(
     stream: &Stream,
     limits: WriteLimits,
-    capacity: Capacity,
+    headroom: Headroom,
     mut reading: impl FnMut(&Shard) -> Option<Reading>,
 ) -> StreamLoads {
     let open = stream.open_shards.iter().filter_map(|(range, id)| {
@@ -32,18 +36,20 @@ pub(super) fn stream_loads(
         shards: open.collect(),
         limits,
         is_resharding: stream.status != StreamStatus::Active || stream.running_reshard().is_some(),
-        capacity: match capacity {
-            Capacity::Shards(count) => Some(count),
-            Capacity::Unknown => None,
-        },
+        headroom,
     }
 }
 
-/// The policy of an on-demand stream without an `autoscaling` section. The shard counts are those of AWS: 4 to 200.
+/// The policy of an on-demand stream without an `autoscaling` section. The shard counts are those of AWS, but the
+/// maximum never takes away shards that the stream has or that its warm throughput needs.
 pub(crate) fn on_demand_policy(stream: &Stream, limits: &WriteLimits) -> Policy {
+    let warm_shards = warm_shards(stream, limits);
+    let max_shards = ON_DEMAND_SHARD_COUNT_MAX
+        .max(warm_shards)
+        .max(stream.open_shard_count());
     Policy {
-        warm_shards: warm_shards(stream, limits),
-        ..Policy::new(ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX)
+        warm_shards,
+        ..Policy::new(ON_DEMAND_SHARD_COUNT_DEFAULT, max_shards)
     }
 }
 

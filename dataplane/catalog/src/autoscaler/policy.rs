@@ -94,7 +94,7 @@ mod tests {
             "minShards": 2, "maxShards": 9,
             "behavior": { "scaleDown": { "stabilizationWindowSeconds": 60 } }
         }));
-        assert_eq!(windowed.scale_down.policies, [Policy::MERGE_RATE]);
+        assert_eq!(windowed.scale_down.policies, []);
         assert_eq!(windowed.scale_down.stabilization, Duration::from_mins(1));
     }
 

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::DesiredStream;
-use anabranch_domain::autoscale::{PersistedHistory, Plan, Reading, Sketches, WriteLimits};
-use anabranch_domain::catalog::{SetShardBoundaries, Shard, Stream};
-use anabranch_domain::{HashKey, ShardId, ShardUid, StreamUid, Timestamp};
+use anabranch_domain::autoscale::{PersistedHistory, Plan, Reading, WriteLimits};
+use anabranch_domain::catalog::{SetShardBoundaries, Shard, Snapshot, Stream};
+use anabranch_domain::load_meter::LoadReport;
+use anabranch_domain::{HashKey, StreamUid, Timestamp};
 use anabranch_process::{Clock, StateCache};
 use anabranch_shard_api::ShardTuning;
 use tokio::time::{MissedTickBehavior, interval};
@@ -18,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
-    Capacity, LoadSource, Meter, PersistSchedule, ScalingAction, ScalingReport, ScalingTarget,
-    StreamAutoscaler, policy,
+    PersistSchedule, ScalingAction, ScalingDecision, ScalingReport, ScalingTarget,
+    StreamAutoscaler, headroom, policy,
 };
 use crate::Catalog;
 use crate::shard_limits::effective_limits;
@@ -38,33 +39,12 @@ pub struct Autoscaler {
     desired_streams: HashMap<String, DesiredStream>,
     state_cache: StateCache,
     persist_schedule: PersistSchedule,
-    loads: LocalLoads,
+    shards: Arc<dyn ShardTuning>,
     streams: HashMap<StreamUid, StreamAutoscaler>,
     /// Streams with a hot key that is already logged.
     logged_hot_keys: HashSet<StreamUid>,
     /// The boundaries (added, removed) that were last logged for streams in dry-run mode.
     logged_dry_runs: HashMap<StreamUid, (Vec<HashKey>, Vec<HashKey>)>,
-}
-
-/// Counters and sketches of the shards in this process.
-struct LocalLoads {
-    shards: Arc<dyn ShardTuning>,
-    meter: Meter,
-}
-
-impl LoadSource for LocalLoads {
-    fn reading(&mut self, _: &Stream, shard: &Shard, now: Timestamp) -> Option<Reading> {
-        let counts = self.shards.counts(shard.uid);
-        self.meter.read(shard.uid, counts, now)
-    }
-
-    async fn sketches(&self, stream: &Stream, shards: &[ShardId], _: Timestamp) -> Sketches {
-        let sketches = shards.iter().filter_map(|id| {
-            let shard = stream.shards.get(id)?;
-            Some((*id, self.shards.sketch(shard.uid)?))
-        });
-        sketches.collect()
-    }
 }
 
 impl Autoscaler {
@@ -80,10 +60,7 @@ impl Autoscaler {
         let persisted: HashMap<String, PersistedHistory> =
             state_cache.load(HISTORY_FILE).unwrap_or_default();
         let streams = persisted.into_iter().filter_map(|(stream, persisted)| {
-            Some((
-                stream.parse().ok()?,
-                StreamAutoscaler::resume(persisted, now),
-            ))
+            Some((stream.parse().ok()?, StreamAutoscaler::resume(persisted)))
         });
         let by_name = desired_streams
             .into_iter()
@@ -94,10 +71,7 @@ impl Autoscaler {
             desired_streams: by_name.collect(),
             state_cache,
             persist_schedule: PersistSchedule::new(PERSIST_INTERVAL, now),
-            loads: LocalLoads {
-                shards,
-                meter: Meter::default(),
-            },
+            shards,
             streams: streams.collect(),
             logged_hot_keys: HashSet::new(),
             logged_dry_runs: HashMap::new(),
@@ -121,16 +95,19 @@ impl Autoscaler {
     async fn scale_all(&mut self) {
         let snapshot = self.catalog.snapshot();
         let streams = snapshot.streams.values();
-        let targets: Vec<_> = streams
+        let mut targets: Vec<_> = streams
             .filter(|stream| stream.is_serving())
-            .filter_map(|stream| self.target(stream))
+            .filter_map(|stream| self.target(&snapshot, stream))
             .collect();
         self.retain(&targets);
         let mut has_change = false;
-        for target in &targets {
+        for target in &mut targets {
             let now = self.clock.now();
-            let autoscaler = self.streams.entry(target.stream.uid).or_default();
-            let decision = autoscaler.decide(target, &mut self.loads, now).await;
+            // The reshards of this round have used some of the account's shards.
+            if has_change {
+                target.headroom = headroom(&self.catalog.snapshot(), target.stream, None);
+            }
+            let decision = self.decide(target, now);
             self.log_hot_keys(target.stream, &decision.plan);
             let before = self.catalog.scaling(target.stream);
             let report = ScalingReport::of(target, &decision, before.as_ref(), now);
@@ -150,9 +127,24 @@ impl Autoscaler {
         }
     }
 
-    fn target<'a>(&self, stream: &'a Stream) -> Option<ScalingTarget<'a>> {
+    fn decide(&mut self, target: &ScalingTarget<'_>, now: Timestamp) -> ScalingDecision {
+        let autoscaler = self.streams.entry(target.stream.uid).or_default();
+        let reading = |shard: &Shard| {
+            let report = self.shards.report(shard.uid);
+            Reading::new(now, report.unwrap_or(LoadReport::IDLE)).ok()
+        };
+        let observation = autoscaler.observe(target, reading, now);
+        let sketches = observation.shards_to_sketch.iter().filter_map(|id| {
+            let shard = target.stream.shards.get(id)?;
+            Some((*id, self.shards.sketch(shard.uid)?))
+        });
+        let sketches = sketches.collect();
+        autoscaler.decide(target, observation, &sketches, now)
+    }
+
+    fn target<'a>(&self, snapshot: &Snapshot, stream: &'a Stream) -> Option<ScalingTarget<'a>> {
         let desired = self.desired_streams.get(stream.name.as_str());
-        let defaults = self.loads.shards.default_limits();
+        let defaults = self.shards.default_limits();
         let limits = WriteLimits::of(&desired.map_or(defaults, |desired| {
             effective_limits(desired.shard_limits, defaults)
         }));
@@ -161,7 +153,7 @@ impl Autoscaler {
             stream,
             policy: policy(autoscaling, stream, &limits)?,
             limits,
-            capacity: Capacity::Unknown,
+            headroom: headroom(snapshot, stream, None),
             is_dry_run: autoscaling.is_some_and(|it| it.dry_run),
         })
     }
@@ -174,11 +166,6 @@ impl Autoscaler {
             .retain(|stream| streams.contains(stream));
         self.logged_dry_runs
             .retain(|stream, _| streams.contains(stream));
-        let shards = targets
-            .iter()
-            .flat_map(|target| target.stream.shards.values());
-        let shards: HashSet<ShardUid> = shards.map(|shard| shard.uid).collect();
-        self.loads.meter.retain(&shards);
     }
 
     fn persist(&self) {

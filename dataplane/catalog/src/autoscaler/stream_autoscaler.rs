@@ -1,7 +1,7 @@
 //! The autoscaling of one stream, shared by the standalone server and the operator.
 //!
 //! ```text
-//!  LoadSource ─► readings ─► History ─► shards to sketch ─► sketches ─► Plan ─► ScalingAction
+//!  readings ─► observe ─► shards to sketch ─► sketches ─► decide ─► Plan ─► ScalingAction
 //! ```
 //!
 //! A caller supplies the measurements, stores the history, commits the change and reports it.
@@ -9,30 +9,18 @@
 use std::time::Duration;
 
 use anabranch_domain::autoscale::{
-    History, PersistedHistory, Plan, Policy, Reading, Sketches, WriteLimits, decide,
-    shards_to_sketch,
+    Headroom, History, PersistedHistory, Plan, Policy, Reading, Sketches, StreamLoads, WriteLimits,
+    decide, next_merge_at, shards_to_sketch,
 };
 use anabranch_domain::catalog::{SetShardBoundaries, Shard, Stream};
 use anabranch_domain::{ShardId, Timestamp};
 
-use super::loads::{Capacity, stream_loads};
+use super::loads::stream_loads;
 
 /// The reason of a `Reshard` object has at most this length.
 const REASON_BYTES_MAX: usize = 1_024;
-
-/// Measurements of the shards of a stream.
-pub trait LoadSource {
-    /// The newest write rates of an open shard, if they are known.
-    fn reading(&mut self, stream: &Stream, shard: &Shard, now: Timestamp) -> Option<Reading>;
-
-    /// The load sketches of these shards. A shard without a sketch is left out.
-    fn sketches(
-        &self,
-        stream: &Stream,
-        shards: &[ShardId],
-        now: Timestamp,
-    ) -> impl Future<Output = Sketches> + Send;
-}
+/// How often the time of the next merge is computed.
+const NEXT_MERGE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A stream to scale, and its settings.
 #[derive(Debug, Clone)]
@@ -41,8 +29,7 @@ pub struct ScalingTarget<'a> {
     pub policy: Policy,
     /// Limits of one shard.
     pub limits: WriteLimits,
-    /// Additional shards that the cluster can host.
-    pub capacity: Capacity,
+    pub headroom: Headroom,
     /// Decide, but do not reshard.
     pub is_dry_run: bool,
 }
@@ -68,6 +55,8 @@ pub enum ScalingAction {
 #[derive(Debug, Default)]
 pub struct StreamAutoscaler {
     history: History,
+    /// When the time of the next merge was computed, and that time.
+    next_merge: Option<(Timestamp, Option<Timestamp>)>,
 }
 
 impl ScalingAction {
@@ -77,11 +66,20 @@ impl ScalingAction {
     }
 }
 
+/// The loads of a stream in one round.
+#[derive(Debug)]
+pub struct Observation {
+    loads: StreamLoads,
+    /// The shards whose load sketches the decision needs.
+    pub shards_to_sketch: Vec<ShardId>,
+}
+
 impl StreamAutoscaler {
     /// Continues with the history that an earlier process persisted.
-    pub fn resume(persisted: PersistedHistory, now: Timestamp) -> Self {
+    pub fn resume(persisted: PersistedHistory) -> Self {
         Self {
-            history: History::restored(persisted, now),
+            history: History::restored(persisted),
+            next_merge: None,
         }
     }
 
@@ -89,25 +87,56 @@ impl StreamAutoscaler {
         self.history.persisted()
     }
 
-    /// Adds the current measurements to the history and decides.
-    pub async fn decide(
+    /// Takes a new measurement of the consumers of the stream: the name and lag of each one whose lag is known.
+    pub fn observe_lags(
+        &mut self,
+        lags: impl IntoIterator<Item = (String, Duration)>,
+        now: Timestamp,
+    ) {
+        self.history.observe_lags(lags, now);
+    }
+
+    /// Adds the reading of each open shard to the history.
+    pub fn observe(
         &mut self,
         target: &ScalingTarget<'_>,
-        source: &mut impl LoadSource,
+        reading: impl FnMut(&Shard) -> Option<Reading>,
+        now: Timestamp,
+    ) -> Observation {
+        let loads = stream_loads(target.stream, target.limits, target.headroom, reading);
+        self.history.observe(&target.policy, &loads, now);
+        Observation {
+            shards_to_sketch: shards_to_sketch(&target.policy, &loads, &self.history, now),
+            loads,
+        }
+    }
+
+    /// Decides on an observation. The headroom of `target` may have changed since. A shard without a sketch is split
+    /// evenly.
+    pub fn decide(
+        &mut self,
+        target: &ScalingTarget<'_>,
+        observation: Observation,
+        sketches: &Sketches,
         now: Timestamp,
     ) -> ScalingDecision {
         let (stream, policy) = (target.stream, &target.policy);
-        let loads = stream_loads(stream, target.limits, target.capacity, |shard| {
-            source.reading(stream, shard, now)
-        });
-        self.history.observe(policy, &loads, now);
-        let shards = shards_to_sketch(policy, &loads, &self.history);
-        let sketches = if shards.is_empty() {
-            Sketches::new()
-        } else {
-            source.sketches(stream, &shards, now).await
+        let loads = StreamLoads {
+            headroom: target.headroom,
+            ..observation.loads
         };
-        let plan = decide(policy, &loads, &sketches, &self.history, now);
+        let mut plan = decide(policy, &loads, sketches, &self.history, now);
+        if plan.is_empty() && plan.hold.is_none() {
+            let is_current = |(found_at, at): &(Timestamp, Option<Timestamp>)| {
+                (*found_at..found_at.plus(NEXT_MERGE_INTERVAL)).contains(&now)
+                    && at.is_none_or(|at| at > now)
+            };
+            let find = || (now, next_merge_at(policy, &loads, &self.history, now));
+            self.next_merge = Some(self.next_merge.filter(is_current).unwrap_or_else(find));
+        } else {
+            self.next_merge = None;
+        }
+        plan.next_merge_at = self.next_merge.and_then(|(_, at)| at);
         let action = if plan.is_empty() {
             ScalingAction::None
         } else if target.is_dry_run {

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use super::fixture::*;
 use super::*;
+use crate::load_meter::LoadReport;
 use crate::load_sketch::LoadSketch;
 use crate::{HashKey, HashKeyRange};
 
-const MINUTE: Duration = Duration::from_mins(1);
-
 fn simulation(shards: u32) -> Simulation {
-    Simulation::new(Policy::new(1, 100), shards)
+    Simulation::new(policy(1, 100), shards)
 }
 
 /// A sketch in which one key has `share` of the load and the rest is evenly distributed.
@@ -37,11 +36,11 @@ fn a_load_step_gets_enough_shards_within_three_intervals() {
     assert!(ticks <= 3, "{ticks}");
     simulation.run(5 * MINUTE, &even(8.0));
     assert!(
-        (13..=20).contains(&simulation.count()),
+        (13..=24).contains(&simulation.count()),
         "{}",
         simulation.count()
     );
-    assert!(simulation.resharded <= 3, "{}", simulation.resharded);
+    assert_eq!(simulation.resharded, 1);
 }
 
 #[test]
@@ -62,29 +61,8 @@ fn a_plan_states_its_reason_in_numbers() {
 }
 
 #[test]
-fn idle_shards_are_merged_slowly_and_down_to_the_minimum() {
-    let mut simulation = Simulation::new(Policy::new(2, 100), 8);
-    simulation.run(14 * MINUTE, &even(0.2));
-    assert_eq!(
-        simulation.count(),
-        8,
-        "a merge needs 15 minutes of low load"
-    );
-    while simulation.count() == 8 {
-        simulation.run(EVERY, &even(0.2));
-    }
-    assert_eq!(simulation.count(), 6, "at most a quarter per period");
-    simulation.run(EVERY * 4, &even(0.2));
-    assert_eq!(simulation.count(), 6, "no merge before the next period");
-    simulation.run(60 * MINUTE, &even(0.2));
-    assert_eq!(simulation.count(), 2);
-    let plan = simulation.tick(&even(0.2));
-    assert!(plan.is_empty() && plan.next_merge_at.is_none());
-}
-
-#[test]
 fn a_flapping_boundary_stays_twice_as_long() {
-    let mut simulation = Simulation::new(Policy::new(1, 100), 2);
+    let mut simulation = Simulation::new(policy(1, 100), 2);
     let (quiet, busy) = (even(0.2), even(1.4));
     let lifetime = |simulation: &mut Simulation| {
         let since = simulation.now;
@@ -139,7 +117,7 @@ fn a_hot_key_is_isolated_then_reported_and_not_split_again() {
         .filter(|(_, range, _)| range.contains(hot))
         .collect();
     assert_eq!(own[0].1.span(), 0, "the key has its own shard");
-    assert!(simulation.count() <= 5, "{}", simulation.count());
+    assert!(simulation.count() <= 6, "{}", simulation.count());
     assert!(simulation.covers_all_keys());
 }
 
@@ -173,7 +151,7 @@ fn split_points_follow_the_load_and_not_the_range() {
     simulation.tick(&load);
     let plan = simulation.tick(&load);
     let cuts = plan.added_boundaries();
-    assert_eq!(cuts.len(), 4);
+    assert_eq!(cuts.len(), 6);
     assert!(cuts.iter().all(|cut| *cut <= first.end()), "{cuts:?}");
     assert!(plan.reason(500).contains("by load"));
 }
@@ -201,14 +179,20 @@ fn missing_old_and_implausible_readings_change_nothing() {
         }
     }
     for rate in [f64::NAN, -1.0, f64::INFINITY, 1e13] {
-        assert_eq!(
-            Reading::new(START, (rate, 0.0), (0.0, 0.0)),
-            Err(ImplausibleReading)
-        );
-        assert_eq!(
-            Reading::new(START, (0.0, 0.0), (0.0, rate)),
-            Err(ImplausibleReading)
-        );
+        let idle = LoadReport::IDLE;
+        for report in [
+            LoadReport { load: rate, ..idle },
+            LoadReport {
+                peak_age_secs: rate,
+                ..idle
+            },
+            LoadReport {
+                reader_pace: rate,
+                ..idle
+            },
+        ] {
+            assert_eq!(Reading::new(START, report), Err(ImplausibleReading));
+        }
     }
 }
 
@@ -239,69 +223,6 @@ fn an_overloaded_shard_is_split_although_another_has_no_readings() {
         splits += simulation.tick_with(&loads).splits.len();
     }
     assert!(splits > 0);
-}
-
-#[test]
-fn bounds_rates_and_capacity_limit_a_plan_and_are_reported() {
-    let rate = |unit, value| ScalingRules {
-        policies: vec![RatePolicy {
-            unit,
-            value,
-            period: MINUTE,
-        }],
-        ..ScalingRules::default()
-    };
-    for (capacity, after, limit) in [
-        (None, 6, Limit::MaxShards(6)),
-        (None, 5, Limit::ScaleUpRate),
-        // Each additional shard needs two places, because the split shard keeps its own.
-        (Some(3), 5, Limit::Capacity(3)),
-        (Some(5), 6, Limit::Capacity(5)),
-        (Some(1), 4, Limit::Capacity(1)),
-    ] {
-        let mut simulation = simulation(4);
-        match limit {
-            Limit::MaxShards(maximum) => simulation.policy.max_shards = maximum,
-            Limit::ScaleUpRate => simulation.policy.scale_up = rate(RateUnit::Percent, 25),
-            Limit::Capacity(_) => {}
-        }
-        simulation.run(MINUTE, &even(2.0));
-        let mut plan = simulation.tick(&even(2.0));
-        while plan.limited_by.is_none() {
-            simulation.now = simulation.now.plus(EVERY);
-            let mut loads = simulation.loads(&even(12.0));
-            loads.capacity = capacity;
-            plan = simulation.tick_with(&loads);
-        }
-        assert_eq!((plan.shards_after(), plan.limited_by), (after, Some(limit)));
-        assert!(plan.desired_shards > after);
-    }
-    let mut simulation = simulation(4);
-    simulation.policy.scale_up.select = SelectPolicy::Disabled;
-    simulation.run(10 * MINUTE, &even(12.0));
-    assert_eq!(simulation.count(), 4);
-}
-
-#[test]
-fn a_rate_limits_several_plans_together() {
-    let mut simulation = simulation(10);
-    simulation.policy.scale_up.policies = vec![RatePolicy {
-        unit: RateUnit::Shards,
-        value: 4,
-        period: MINUTE,
-    }];
-    simulation.run(MINUTE, &even(5.0));
-    let start = simulation.now;
-    while simulation.now < start.plus(10 * MINUTE) {
-        simulation.run(EVERY, &even(60.0));
-        let minutes = simulation.now.saturating_since(start).as_secs() / 60 + 1;
-        assert!(
-            u64::from(simulation.count()) <= 10 + 4 * minutes,
-            "{} after {minutes}",
-            simulation.count()
-        );
-    }
-    assert!(simulation.count() > 40);
 }
 
 #[test]
@@ -359,7 +280,7 @@ fn a_manual_reshard_restarts_the_merge_window() {
         splits: vec![Split {
             shard: simulation.shards[1].0,
             at: vec![cut],
-            why: SplitReason::Floor { floor: 3 },
+            why: SplitReason::Floor(simulation.policy.minimum()),
         }],
         ..simulation.tick(&even(0.2))
     };
@@ -375,7 +296,7 @@ fn a_manual_reshard_restarts_the_merge_window() {
 
 #[test]
 fn a_restart_keeps_rates_flapping_boundaries_and_peaks() {
-    let mut simulation = Simulation::new(Policy::new(1, 100), 2);
+    let mut simulation = Simulation::new(policy(1, 100), 2);
     simulation.run(20 * MINUTE, &even(0.2));
     simulation.run(2 * MINUTE, &even(1.4));
     assert!(simulation.count() > 1);
@@ -383,7 +304,7 @@ fn a_restart_keeps_rates_flapping_boundaries_and_peaks() {
     let text = serde_json::to_string(&persisted).expect("it can be written");
     assert!(text.len() < 1_000, "{text}");
     let read: PersistedHistory = serde_json::from_str(&text).expect("it can be read");
-    simulation.history = History::restored(read, simulation.now);
+    simulation.history = History::restored(read);
     simulation.run(EVERY, &even(0.2));
     assert_eq!(simulation.history.persisted(), persisted);
     simulation.run(25 * MINUTE, &even(0.2));
@@ -406,4 +327,105 @@ fn the_aws_strategy_splits_evenly_at_half_load_and_keeps_twice_the_peak() {
         "{}",
         simulation.count()
     );
+}
+
+#[test]
+fn by_default_idle_shards_are_merged_after_four_hours_in_one_reshard_at_the_announced_time() {
+    let mut simulation = Simulation::new(Policy::new(2, 100), 16);
+    simulation.run(10 * MINUTE, &even(10.0));
+    let idle_since = simulation.now;
+    simulation.run(10 * MINUTE, &even(0.2));
+    let loads = simulation.loads(&even(0.2));
+    let (policy, history) = (&simulation.policy, &simulation.history);
+    let announced = next_merge_at(policy, &loads, history, simulation.now).expect("a time");
+    while simulation.count() == 16 {
+        simulation.run(EVERY, &even(0.2));
+    }
+    let minutes = simulation.now.saturating_since(idle_since).as_secs() / 60;
+    assert!((240..=242).contains(&minutes), "{minutes}");
+    assert!(announced.as_secs().abs_diff(simulation.now.as_secs()) <= 15);
+    assert_eq!((simulation.count(), simulation.resharded), (2, 1));
+}
+
+#[test]
+fn a_small_merge_waits_for_a_second_window() {
+    let mut simulation = simulation(16);
+    let load = |range: HashKeyRange| {
+        if range.end() < HashKey::new(u128::MAX / 8 + 9) {
+            0.1
+        } else {
+            0.6
+        }
+    };
+    simulation.run(29 * MINUTE, &load);
+    assert_eq!(simulation.count(), 16);
+    simulation.run(2 * MINUTE, &load);
+    assert_eq!(simulation.count(), 15);
+}
+
+#[test]
+fn a_rate_for_merges_does_not_restart_their_window() {
+    let mut simulation = Simulation::new(policy(2, 100), 8);
+    simulation.policy.scale_down.policies = vec![RatePolicy {
+        unit: RateUnit::Percent,
+        value: 25,
+        period: Duration::from_secs(30),
+    }];
+    while simulation.count() == 8 {
+        simulation.run(EVERY, &even(0.2));
+    }
+    simulation.run(EVERY * 4, &even(0.2));
+    assert_eq!(simulation.count(), 6, "at most a quarter per period");
+    simulation.run(3 * MINUTE, &even(0.2));
+    assert_eq!(simulation.count(), 2);
+}
+
+#[test]
+fn shards_are_not_merged_while_a_lag_grows_but_checkpoints_are_no_growth() {
+    let mut simulation = simulation(4);
+    let mut run = |minutes: u64, lag: &dyn Fn(u64) -> u64| {
+        let mut hold = None;
+        for report in 0..minutes * 4 {
+            let lags = [("billing".to_owned(), Duration::from_secs(lag(report * 15)))];
+            simulation.history.observe_lags(lags, simulation.now);
+            simulation.run(2 * EVERY, &even(0.2));
+            hold = simulation.tick(&even(0.2)).hold;
+        }
+        (simulation.count(), hold)
+    };
+    let grows = Hold::LagGrows(Some("billing".to_owned()));
+    assert_eq!(run(40, &|secs| secs), (4, Some(grows)));
+    assert_eq!(run(1, &|secs| secs % 60), (1, None));
+}
+
+#[test]
+fn the_load_of_a_shard_follows_its_leader_and_is_unknown_without_it() {
+    let replica = |load: Option<f64>| load.map(|load| reading(START, load));
+    for (what, replicas, expected) in [
+        ("idle", [Some(0.0), Some(0.0), Some(0.0)], Some(0.0)),
+        ("leader", [Some(0.0), Some(4.0), Some(0.0)], Some(4.0)),
+        (
+            "leader change",
+            [Some(0.5), Some(0.25), Some(0.0)],
+            Some(0.75),
+        ),
+        ("silent follower", [None, Some(0.5), Some(0.0)], Some(0.5)),
+        ("silent leader", [None, Some(0.0), Some(0.0)], None),
+        ("all silent", [None, None, None], None),
+    ] {
+        let reading = Reading::of_replicas(replicas.map(replica));
+        assert_eq!(reading.map(|it| it.report().load), expected, "{what}");
+    }
+}
+
+#[test]
+fn the_old_report_of_a_former_leader_is_not_added_to_that_of_the_new_one() {
+    let report = LoadReport {
+        load: 0.5,
+        accepted: 0.5,
+        ..LoadReport::IDLE
+    };
+    let replicas = [100, 130].map(|secs| Reading::new(Timestamp::from_secs(secs), report).ok());
+    let reading = Reading::of_replicas(replicas);
+    assert_eq!(reading.map(|it| it.report().load), Some(0.5));
 }

@@ -1,10 +1,8 @@
-//! Exponentially weighted averages of a shard's offered load, and since when the load has been too high.
+//! Exponentially weighted averages of a shard's load, and the load to expect from them.
 
 use std::time::Duration;
 
-use super::Reading;
-use super::loads::WriteLimits;
-use crate::Timestamp;
+use crate::load_meter::{LoadReport, RATE_WINDOW};
 
 /// Short enough to detect a step within two scrapes.
 const FAST: Duration = Duration::from_secs(15);
@@ -12,83 +10,60 @@ const FAST: Duration = Duration::from_secs(15);
 const SLOW: Duration = Duration::from_mins(1);
 
 /// The averages of one shard, as fractions of its write limit.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Averages {
     /// Over 15 s.
     pub(super) fast: f64,
     /// Over 60 s.
     pub(super) slow: f64,
-    /// The newest reading.
-    pub(super) last: f64,
-    /// The refused fraction of the newest reading.
-    pub(super) refused_share: f64,
-    /// The load at the end of the newest reading, estimated by [`surge`].
+    /// The load at the end of the newest reading if the shard throttles, estimated by [`surge`]. Otherwise zero.
     surge: f64,
-    /// Offered bytes per second, over 60 s.
-    pub(super) bytes_per_sec: f64,
-    /// When the newest reading was taken.
-    pub(super) at: Timestamp,
-    /// Since when the load has been above the threshold.
-    pub(super) over_since: Option<Timestamp>,
 }
 
 impl Averages {
-    pub(super) fn of(reading: &Reading, limits: &WriteLimits) -> Self {
-        let load = reading.load(limits);
+    pub(super) fn of(report: &LoadReport) -> Self {
         Self {
-            fast: load,
-            slow: load,
-            last: load,
-            refused_share: reading.refused_share(),
-            surge: load,
-            bytes_per_sec: reading.offered_bytes(),
-            at: reading.at(),
-            over_since: None,
+            fast: report.load,
+            slow: report.load,
+            surge: 0.0,
         }
     }
 
-    /// Adds a reading, unless it is not newer than the last one.
-    pub(super) fn update(&mut self, reading: &Reading, limits: &WriteLimits) {
-        if reading.at() <= self.at {
-            return;
-        }
-        let passed = reading.at().saturating_since(self.at).as_secs_f64();
-        let weight = |over: Duration| 1.0 - (-passed / over.as_secs_f64()).exp();
-        let load = reading.load(limits);
-        self.fast += (load - self.fast) * weight(FAST);
-        self.slow += (load - self.slow) * weight(SLOW);
-        self.bytes_per_sec += (reading.offered_bytes() - self.bytes_per_sec) * weight(SLOW);
-        self.surge = surge(self.last, reading, limits);
-        self.last = load;
-        self.refused_share = reading.refused_share();
-        self.at = reading.at();
+    /// Adds a report that was made `passed` after the previous one.
+    pub(super) fn update(&mut self, report: &LoadReport, passed: Duration) {
+        self.surge = surge(self.slow.min(self.fast), report);
+        self.fast += (report.load - self.fast) * weight(passed, FAST);
+        self.slow += (report.load - self.slow) * weight(passed, SLOW);
     }
 
-    /// The load to plan for. During growth the averages lag behind, so the difference between them is added. If the
-    /// shard refuses records, the newest reading also counts, since it is not a short peak.
+    pub(super) fn highest(&self) -> f64 {
+        self.fast.max(self.slow)
+    }
+
+    /// The load to plan for. During growth the averages lag behind, so the difference between them is added.
     pub(super) fn demand(&self) -> f64 {
         let growth = (self.fast - self.slow).max(0.0);
-        let averaged = self.fast.max(self.slow).max(self.fast + growth);
-        if self.refused_share > 0.0 {
-            averaged.max(self.surge)
-        } else {
-            averaged
-        }
+        self.slow.max(self.fast + growth).max(self.surge)
     }
 }
 
-/// A surge is assumed to last for at least this fraction of a reading.
-const SURGE_PART_MIN: f64 = 0.2;
+/// The weight of a value in an average `over` some time.
+pub(super) fn weight(passed: Duration, over: Duration) -> f64 {
+    1.0 - (-passed.div_duration_f64(over)).exp()
+}
 
-/// Estimates the load at the end of a reading with refused records. A sudden increase usually starts during a reading,
-/// so the reading's mean is too low. A shard that refuses records accepts its full limit. The accepted load above the
-/// previous load therefore shows for which part of the reading the shard has been refusing.
-fn surge(before: f64, reading: &Reading, limits: &WriteLimits) -> f64 {
-    let (offered, accepted) = (reading.load(limits), reading.accepted_load(limits));
-    let refused = (offered - accepted).max(0.0);
-    if refused <= 0.0 || before >= 1.0 {
-        return offered;
+/// A step usually starts within a reading, whose mean is then too low. If a load of `r` lasts `t` seconds, its volume is
+/// `r t` and its peak `r t / (1 + t)`. Both together give `t`. A batch counts as if it had taken one second.
+fn surge(before: f64, report: &LoadReport) -> f64 {
+    let window = RATE_WINDOW.as_secs_f64();
+    if report.throttled <= 0.0 {
+        return 0.0;
     }
-    let part = ((accepted - before) / (1.0 - before)).clamp(SURGE_PART_MIN, 1.0);
-    offered.max(1.0 + refused / part)
+    if report.peak <= 1.0 || report.peak_age_secs > window {
+        return report.load;
+    }
+    let before = before.min(report.load);
+    let volume = (report.load - before) * window;
+    let secs = ((volume - report.peak) / (report.peak - before).max(0.1)).clamp(1.0, window);
+    before + volume / secs
 }

@@ -5,13 +5,14 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::*;
+use crate::load_meter::LoadReport;
 use crate::{HashKey, HashKeyRange};
 
 pub(super) const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 pub(super) const EVERY: Duration = Duration::from_secs(5);
-const LIMIT: f64 = 1_048_576.0;
+pub(super) const MINUTE: Duration = Duration::from_mins(1);
 
-/// The load distribution: the offered bytes per second of a hash key range.
+/// The load distribution: the load of a hash key range, in shards.
 pub(super) type Offered<'a> = &'a dyn Fn(HashKeyRange) -> f64;
 
 pub(super) struct Simulation {
@@ -21,6 +22,7 @@ pub(super) struct Simulation {
     pub(super) now: Timestamp,
     pub(super) sketches: Sketches,
     pub(super) resharded: usize,
+    pub(super) headroom: Headroom,
     next: u32,
 }
 
@@ -37,6 +39,7 @@ impl Simulation {
             now: START,
             sketches: BTreeMap::new(),
             resharded: 0,
+            headroom: Headroom::default(),
             next: shards,
         }
     }
@@ -56,7 +59,7 @@ impl Simulation {
             shards: shards.collect(),
             limits: limits(),
             is_resharding: false,
-            capacity: None,
+            headroom: self.headroom,
         }
     }
 
@@ -86,13 +89,23 @@ impl Simulation {
             return;
         }
         self.resharded += 1;
+        let (added, removed) = (plan.added_boundaries(), plan.removed_boundaries());
+        let Headroom {
+            stream,
+            account,
+            pool,
+        } = &mut self.headroom;
+        for more in [stream, account, pool].into_iter().flatten() {
+            let left = (*more + plan.open_shards).checked_sub(plan.shards_after());
+            *more = left.expect("the plan is within the limits");
+        }
         let mut starts: Vec<_> = self
             .shards
             .iter()
             .map(|(_, range, _)| range.start())
             .collect();
-        starts.retain(|start| !plan.removed_boundaries().contains(start));
-        starts.extend(plan.added_boundaries());
+        starts.retain(|start| removed.binary_search(start).is_err());
+        starts.extend(added);
         starts.sort_unstable();
         let ends = starts
             .iter()
@@ -102,7 +115,11 @@ impl Simulation {
         let before = std::mem::take(&mut self.shards);
         for (start, end) in starts.into_iter().zip(ends) {
             let range = HashKeyRange::new(start, end).expect("starts are ascending");
-            let kept = before.iter().find(|(_, it, _)| *it == range).copied();
+            let index = before.binary_search_by_key(&start, |(_, it, _)| it.start());
+            let kept = index
+                .ok()
+                .map(|index| before[index])
+                .filter(|it| it.1 == range);
             self.shards.push(kept.unwrap_or_else(|| {
                 self.next += 1;
                 (id(self.next), range, self.now)
@@ -119,6 +136,13 @@ impl Simulation {
     }
 }
 
+/// The default policy with a short window for merges.
+pub(super) fn policy(min_shards: u32, max_shards: u32) -> Policy {
+    let mut policy = Policy::new(min_shards, max_shards);
+    policy.scale_down.stabilization = 15 * MINUTE;
+    policy
+}
+
 pub(super) fn id(index: u32) -> ShardId {
     ShardId::new(index).expect("small")
 }
@@ -130,16 +154,16 @@ pub(super) fn limits() -> WriteLimits {
     }
 }
 
-/// The reading of a shard with a load of `load` times its limit, in large records. The shard refuses the excess.
+/// The reading of a shard with a load of `load` times its limit, smooth and without retries.
 pub(super) fn reading(at: Timestamp, load: f64) -> Reading {
-    let accepted = load.min(1.0) * LIMIT;
-    let refused = (load - 1.0).max(0.0) * LIMIT;
-    Reading::new(
-        at,
-        (accepted, accepted / 10_000.0),
-        (refused, refused / 10_000.0),
-    )
-    .expect("the rates are plausible")
+    let report = LoadReport {
+        load,
+        accepted: load.min(1.0),
+        throttled: (load - 1.0).max(0.0),
+        peak: load * 8.0 / 9.0,
+        ..LoadReport::IDLE
+    };
+    Reading::new(at, report).expect("the loads are plausible")
 }
 
 /// A load of `load` shards, evenly distributed over all hash keys.
@@ -148,7 +172,6 @@ pub(super) fn even(load: f64) -> impl Fn(HashKeyRange) -> f64 {
 }
 
 /// The fraction of all hash keys in the range.
-#[allow(clippy::cast_precision_loss, reason = "a share")]
 pub(super) fn share(range: HashKeyRange) -> f64 {
-    range.span() as f64 / u128::MAX as f64
+    super::loads::width(range)
 }

@@ -1,13 +1,15 @@
-//! The observed history of a stream. Only [`History::observe`] changes it, and it depends on the observed loads only.
+//! The observed history of a stream. It depends on the observed loads and lags only.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::averages::Averages;
-use super::loads::{ShardLoad, StreamLoads};
+use super::averages::weight;
+use super::consumers::Consumers;
+use super::loads::{ShardLoad, StreamLoads, count};
 use super::persisted::{CountChange, DailyPeak, PastMerge};
 use super::policy::Policy;
-use crate::{HashKey, HashKeyRange, ShardId, Timestamp};
+use super::shard_history::ShardHistory;
+use crate::{HashKey, ShardId, Timestamp};
 
 /// A boundary that returns within this time after its removal counts as flapping.
 const FLAP_WITHIN: Duration = Duration::from_hours(1);
@@ -23,17 +25,24 @@ const RATE_PERIOD_MAX: Duration = Duration::from_mins(30);
 const PEAK_DAYS: u64 = 30;
 /// A new peak must exceed the day's peak by one part in this many.
 const PEAK_STEP: u64 = 50;
+/// The time over which the throttled share of the stream is averaged.
+const THROTTLING_WINDOW: Duration = Duration::from_mins(5);
 
 /// The observed history of one stream.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
-    averages: BTreeMap<ShardId, Averages>,
+    /// During a reshard, these are the shards from before it.
+    shards: BTreeMap<ShardId, ShardHistory>,
+    pub(super) consumers: Consumers,
     pub(super) boundaries: BTreeMap<HashKey, Boundary>,
     pub(super) merges: VecDeque<PastMerge>,
     pub(super) changes: VecDeque<CountChange>,
     pub(super) peaks: VecDeque<DailyPeak>,
-    /// Whether the shards have been observed before. The first observation does not count as a change.
-    has_observed: bool,
+    /// Recent throttled and offered writes of the stream, in seconds of a shard's limit.
+    throttled: f64,
+    offered: f64,
+    /// The first observation does not count as a change.
+    observed_at: Option<Timestamp>,
 }
 
 /// A boundary between two shards: the first hash key of the right one.
@@ -41,103 +50,137 @@ pub struct History {
 pub(super) struct Boundary {
     /// When the boundary was first observed.
     pub(super) made_at: Timestamp,
-    /// When the two adjacent shards last had too much load for one shard, or had no recent reading.
-    pub(super) needed_at: Timestamp,
     /// Multiplies the stabilization window: 1, 2, 4, …, doubled each time the boundary has returned.
     pub(super) stabilization: u32,
+}
+
+/// For how long the highest loads of a shard are kept: twice the longest stabilization window.
+pub(super) fn kept(policy: &Policy) -> Duration {
+    2 * WINDOW_MAX.max(policy.scale_down.stabilization)
 }
 
 impl History {
     /// Records the loads at `now`. Repeating a call changes nothing.
     pub fn observe(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
+        if !loads.is_resharding {
+            self.observe_shards(loads, now);
+        }
         self.observe_readings(policy, loads, now);
         self.observe_boundaries(loads, now);
-        self.observe_need(policy, loads, now);
-        self.observe_peak(policy, loads, now);
-        self.has_observed = true;
+        self.observe_peak(policy, now);
+        self.observed_at = Some(now);
+    }
+
+    /// Records the lag of each consumer whose lag is known.
+    pub fn observe_lags(
+        &mut self,
+        lags: impl IntoIterator<Item = (String, Duration)>,
+        now: Timestamp,
+    ) {
+        self.consumers.observe_lags(lags, now);
+    }
+
+    /// Replaces the histories of closed shards by those of their children.
+    fn observe_shards(&mut self, loads: &StreamLoads, now: Timestamp) {
+        let is_known = |shard: &&ShardLoad| self.shards.contains_key(&shard.id);
+        let new: Vec<_> = loads.shards.iter().filter(|it| !is_known(it)).collect();
+        if new.is_empty() {
+            return;
+        }
+        let open: BTreeSet<_> = loads.shards.iter().map(|shard| shard.id).collect();
+        let closed = self.shards.extract_if(.., |id, _| !open.contains(id));
+        let mut closed: Vec<_> = closed.map(|(_, history)| history).collect();
+        closed.sort_by_key(|it| it.range.start());
+        for shard in &new {
+            let first = closed.partition_point(|it| it.range.end() < shard.range.start());
+            let after = closed.partition_point(|it| it.range.start() <= shard.range.end());
+            let parents: Vec<_> = closed[first..after].iter().collect();
+            let children = parents.first().map_or(0, |parent| {
+                new.partition_point(|it| it.range.start() <= parent.range.end())
+                    - new.partition_point(|it| it.range.end() < parent.range.start())
+            });
+            let history = ShardHistory::new(shard, &parents, count(children));
+            if let Some(capacity) = history.parent_read_capacity {
+                self.consumers.observe_split(capacity, now);
+            }
+            self.shards.insert(shard.id, history);
+        }
+        // The new shards are there to end the throttling so far.
+        self.throttled = 0.0;
     }
 
     fn observe_readings(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
-        let open: BTreeSet<_> = loads.shards.iter().map(|shard| shard.id).collect();
-        self.averages.retain(|shard, _| open.contains(shard));
+        let passed = now.saturating_since(self.observed_at.unwrap_or(now));
+        let left = 1.0 - weight(passed, THROTTLING_WINDOW);
+        self.throttled *= left;
+        self.offered *= left;
         for shard in &loads.shards {
-            // A reading from before the shard was opened belongs to a shard with the same ID in an earlier stream of
-            // the same name. A reading from the future is accepted, because clocks differ.
-            let Some(reading) = shard.reading.filter(|it| it.at() > shard.opened_at) else {
+            // A reading from before the shard was opened says nothing about it. A reading from the future is accepted,
+            // because clocks differ.
+            let reading = shard.reading.filter(|it| it.at() > shard.opened_at);
+            let Some((reading, history)) = reading.zip(self.shards.get_mut(&shard.id)) else {
                 continue;
             };
-            let averages = self.averages.entry(shard.id);
-            let averages = averages
-                .and_modify(|it| it.update(&reading, &loads.limits))
-                .or_insert_with(|| Averages::of(&reading, &loads.limits));
-            let is_over = averages.demand() > policy.split_above_fast()
-                && averages.fast > policy.target
-                || averages.slow > policy.split_above_slow();
-            averages.over_since = match averages.over_since {
-                _ if !is_over => None,
-                Some(since) => Some(since),
-                None => Some(now),
-            };
+            let passed = history.observe(policy, reading, now);
+            if let Some(passed) = passed.filter(|_| history.is_settled(reading.at())) {
+                let (report, secs) = (reading.report(), passed.min(THROTTLING_WINDOW));
+                self.throttled += report.throttled * secs.as_secs_f64();
+                self.offered += (report.accepted + report.throttled) * secs.as_secs_f64();
+            }
         }
+        let measured = self.shards.values().filter(|it| is_fresh(policy, it, now));
+        self.consumers.observe(measured, now);
     }
 
     /// Detects merges from missing boundaries and splits from new ones, regardless of what caused them. The first
     /// observation only records the boundaries.
     fn observe_boundaries(&mut self, loads: &StreamLoads, now: Timestamp) {
-        let there: BTreeSet<_> = boundaries(loads)
-            .map(|(_, right)| right.range.start())
-            .collect();
-        let removed: Vec<_> = self
-            .boundaries
-            .iter()
-            .filter(|(key, _)| !there.contains(key))
-            .map(|(key, boundary)| (*key, *boundary))
-            .collect();
-        let mut counts = CountChange {
-            at: now,
-            added: 0,
-            removed: 0,
-        };
-        for (key, boundary) in removed {
-            self.boundaries.remove(&key);
-            counts.removed += 1;
-            if let Some(shard) = loads.shards.iter().find(|it| it.range.contains(key)) {
-                self.merges.push_back(PastMerge {
-                    range: shard.range,
-                    at: now,
-                    stabilization: boundary.stabilization_at(now),
-                });
+        let there = || loads.shards.iter().skip(1).map(|it| it.range.start());
+        if !there().eq(self.boundaries.keys().copied()) {
+            let there: BTreeSet<_> = there().collect();
+            let removed = self
+                .boundaries
+                .extract_if(.., |key, _| !there.contains(key));
+            let removed: Vec<_> = removed.collect();
+            for (key, boundary) in &removed {
+                let index = loads.shards.partition_point(|it| it.range.end() < *key);
+                self.merges
+                    .extend(loads.shards.get(index).map(|shard| PastMerge {
+                        range: shard.range,
+                        at: now,
+                        stabilization: boundary.stabilization_at(now),
+                    }));
             }
-        }
-        for key in there {
-            if self.boundaries.contains_key(&key) {
-                continue;
-            }
-            counts.added += 1;
-            let stabilization = self.stabilization_of_new(key, now);
-            self.boundaries.insert(
-                key,
-                Boundary {
+            keep_newest(&mut self.merges);
+            let added = count(there.len() - self.boundaries.len());
+            for key in there {
+                let boundary = Boundary {
                     made_at: now,
-                    needed_at: now,
-                    stabilization,
-                },
-            );
-        }
-        if self.has_observed && (counts.added, counts.removed) != (0, 0) {
-            self.changes.push_back(counts);
+                    stabilization: self.stabilization_of_new(key, now),
+                };
+                self.boundaries.entry(key).or_insert(boundary);
+            }
+            if self.observed_at.is_some() {
+                self.changes.push_back(CountChange {
+                    at: now,
+                    added,
+                    removed: count(removed.len()),
+                });
+                keep_newest(&mut self.changes);
+            }
         }
         self.merges
             .retain(|merge| now.saturating_since(merge.at) <= FLAP_WITHIN);
         self.changes
             .retain(|change| now.saturating_since(change.at) <= RATE_PERIOD_MAX);
-        keep_newest(&mut self.merges);
-        keep_newest(&mut self.changes);
     }
 
     fn stabilization_of_new(&self, key: HashKey, now: Timestamp) -> u32 {
+        // A boundary that is added in the reshard that removes another has moved, not returned.
         let missed = self.merges.iter().filter(|merge| {
-            merge.range.contains(key) && now.saturating_since(merge.at) <= FLAP_WITHIN
+            merge.range.contains(key)
+                && merge.at < now
+                && now.saturating_since(merge.at) <= FLAP_WITHIN
         });
         let stabilization = missed
             .map(|merge| merge.stabilization.saturating_mul(2))
@@ -145,27 +188,9 @@ impl History {
         stabilization.unwrap_or(1)
     }
 
-    fn observe_need(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
-        let fresh = self.measured(policy, loads, now);
-        for (left, right) in boundaries(loads) {
-            let sum = fresh
-                .get(&left.id)
-                .zip(fresh.get(&right.id))
-                .map(|(left, right)| combined_load(left, right));
-            if sum.is_none_or(|sum| sum >= policy.merge_below())
-                && let Some(boundary) = self.boundaries.get_mut(&right.range.start())
-            {
-                boundary.needed_at = boundary.needed_at.max(now);
-            }
-        }
-    }
-
-    fn observe_peak(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
-        let load: f64 = self
-            .measured(policy, loads, now)
-            .values()
-            .map(|averages| averages.slow)
-            .sum();
+    fn observe_peak(&mut self, policy: &Policy, now: Timestamp) {
+        let measured = self.shards.values().filter(|it| is_fresh(policy, it, now));
+        let load: f64 = measured.map(|it| it.averages.slow).sum();
         let day = now.as_secs() / 86_400;
         #[allow(
             clippy::cast_possible_truncation,
@@ -190,43 +215,29 @@ impl History {
             .retain(|peak| day.saturating_sub(peak.day) < PEAK_DAYS);
     }
 
-    /// The averages of all shards with a recent reading.
+    /// The history of a shard with a recent reading.
     pub(super) fn measured(
         &self,
         policy: &Policy,
-        loads: &StreamLoads,
+        shard: ShardId,
         now: Timestamp,
-    ) -> BTreeMap<ShardId, Averages> {
-        let fresh = loads.shards.iter().filter_map(|shard| {
-            let averages = self.averages.get(&shard.id)?;
-            let is_fresh = now.saturating_since(averages.at) <= policy.fresh_within;
-            is_fresh.then_some((shard.id, *averages))
-        });
-        fresh.collect()
+    ) -> Option<&ShardHistory> {
+        let history = self.shards.get(&shard);
+        history.filter(|it| is_fresh(policy, it, now))
     }
 
-    pub(super) fn averages(&self, shard: ShardId) -> Option<&Averages> {
-        self.averages.get(&shard)
-    }
-
-    /// The load of the whole stream in shards, and its refused fraction.
+    /// The load of the whole stream in shards, and the throttled fraction of the newest readings.
     pub(super) fn totals(&self) -> (f64, f64) {
         // The sum of an empty iterator is -0.0, which would be visible in statuses.
-        let load = self.averages.values().map(|it| it.fast).sum::<f64>() + 0.0;
-        let refused: f64 = self
-            .averages
-            .values()
-            .map(|it| it.refused_share * it.last)
-            .sum();
-        let offered: f64 = self.averages.values().map(|it| it.last).sum();
-        (
-            load,
-            if offered > 0.0 {
-                refused / offered
-            } else {
-                0.0
-            },
-        )
+        let sum = |of: fn(&ShardHistory) -> f64| self.shards.values().map(of).sum::<f64>() + 0.0;
+        let throttled = sum(|it| it.report().throttled);
+        let offered = throttled + sum(|it| it.report().accepted);
+        (sum(|it| it.averages.fast), share(throttled, offered))
+    }
+
+    /// The throttled fraction of the last minutes, since the last reshard.
+    pub(super) fn throttled_share(&self) -> f64 {
+        share(self.throttled, self.offered)
     }
 
     /// The peak load of the last 30 days, in shards.
@@ -237,17 +248,21 @@ impl History {
         greatest / 100.0
     }
 
-    /// The earliest time at which the boundary before `right` can be removed, if it is not needed until then.
-    pub(super) fn removable_at(
+    /// The stabilization window for merges of a shard: the longer one of its two boundaries.
+    pub(super) fn merge_window(
         &self,
         policy: &Policy,
-        right: &ShardLoad,
+        shard: &ShardLoad,
         now: Timestamp,
-    ) -> Option<Timestamp> {
-        let boundary = self.boundaries.get(&right.range.start())?;
+    ) -> Duration {
         let window = policy.scale_down.stabilization;
-        let longer = window.saturating_mul(boundary.stabilization_at(now));
-        Some(boundary.needed_at.plus(longer.min(WINDOW_MAX.max(window))))
+        if window >= WINDOW_MAX {
+            return window;
+        }
+        let keys = [Some(shard.range.start()), shard.range.end().successor()];
+        let boundaries = keys.into_iter().filter_map(|it| self.boundaries.get(&it?));
+        let factor = boundaries.map(|it| it.stabilization_at(now)).max();
+        window.saturating_mul(factor.unwrap_or(1)).min(WINDOW_MAX)
     }
 
     /// The number of shards added and removed in the last `period`.
@@ -272,27 +287,13 @@ impl Boundary {
     }
 }
 
-/// The expected load of two shards after a merge.
-pub(super) fn combined_load(left: &Averages, right: &Averages) -> f64 {
-    (left.fast + right.fast).max(left.slow + right.slow)
+fn is_fresh(policy: &Policy, shard: &ShardHistory, now: Timestamp) -> bool {
+    let age = shard.reading.map(|it| now.saturating_since(it.at()));
+    age.is_some_and(|age| age <= policy.fresh_within)
 }
 
-/// All pairs of adjacent shards.
-pub(super) fn boundaries(loads: &StreamLoads) -> impl Iterator<Item = (&ShardLoad, &ShardLoad)> {
-    loads.shards.iter().zip(loads.shards.iter().skip(1))
-}
-
-/// The parts of a range that is split at `cuts`.
-pub(super) fn parts(range: HashKeyRange, cuts: &[HashKey]) -> Option<Vec<HashKeyRange>> {
-    let mut parts = Vec::with_capacity(cuts.len() + 1);
-    let mut rest = range;
-    for cut in cuts {
-        let (part, after) = rest.split_at(*cut)?;
-        parts.push(part);
-        rest = after;
-    }
-    parts.push(rest);
-    Some(parts)
+pub(super) fn share(part: f64, whole: f64) -> f64 {
+    if whole > 0.0 { part / whole } else { 0.0 }
 }
 
 fn keep_newest<T>(queue: &mut VecDeque<T>) {

@@ -2,7 +2,7 @@
 
 use super::plan::HotKey;
 use crate::load_sketch::LoadSketch;
-use crate::{HashKey, ShardId};
+use crate::{HashKey, ShardId, Timestamp};
 
 /// A key above this fraction of a shard's limit gets its own shard.
 const ISOLATED_FROM: f64 = 0.5;
@@ -10,6 +10,23 @@ const ISOLATED_FROM: f64 = 0.5;
 const NO_CAPACITY_FROM: f64 = 0.75;
 /// A key above this fraction of a shard's limit is reported as a hot key.
 const HOT_FROM: f64 = 0.95;
+/// With fewer samples, a sketch cannot tell one key from many.
+pub(super) const SAMPLES_MIN: f64 = 2.5;
+/// A key with more samples has come again.
+const REPEATED_FROM: f64 = 1.5;
+
+/// Whether the sketch shows where the load is: it has many samples, or few with the same keys again and again. Large
+/// records and large batches give few samples.
+pub(super) fn is_telling(sketch: &LoadSketch, now: Timestamp) -> bool {
+    let samples = sketch.samples(now);
+    let repeated = || {
+        let shares = sketch.heavy_keys().into_iter().map(|it| it.share_low);
+        shares
+            .filter(|it| it * samples > REPEATED_FROM)
+            .sum::<f64>()
+    };
+    sketch.is_informed(now) || samples >= SAMPLES_MIN && repeated() >= 0.5
+}
 
 /// The keys that should get their own shard. `load` is the shard's load, as a fraction of its limit.
 pub(super) fn hot_keys(sketch: &LoadSketch, load: f64) -> Vec<HashKey> {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::fixture::*;
-use super::{History, Merge, PersistedHistory, Policy};
-use crate::HashKeyRange;
+use super::{Headroom, History, MergeReason, PersistedHistory, Plan, Policy, StreamLoads};
+use crate::quota::CHANGED_BOUNDARIES_MAX;
+use crate::{HashKey, HashKeyRange};
 
 /// The load during one period.
 #[derive(Clone, Debug)]
@@ -31,7 +32,7 @@ fn any_period() -> impl Strategy<Value = LoadPeriod> {
 }
 
 fn any_scenario() -> impl Strategy<Value = (Policy, u32, Vec<LoadPeriod>)> {
-    let bounds = (1_u32..10, 1_u32..40, 0_u32..10, 1_u32..30);
+    let bounds = (1_u32..10, 0_u32..40, 0_u32..10, 1_u32..30);
     (bounds, prop::collection::vec(any_period(), 1..8)).prop_map(
         |((min, more, warm, shards), periods)| {
             let mut policy = Policy::new(min, min + more);
@@ -57,10 +58,34 @@ fn offered(period: &LoadPeriod) -> impl Fn(HashKeyRange) -> f64 {
     }
 }
 
+fn any_headroom() -> impl Strategy<Value = Headroom> {
+    let more = || prop::option::of(0_u32..40);
+    (more(), more(), more()).prop_map(|(stream, account, pool)| Headroom {
+        stream,
+        account,
+        pool,
+    })
+}
+
+/// The catalog's rules for boundaries. [`Simulation::execute`] checks the headroom.
+fn is_valid(plan: &Plan, loads: &StreamLoads) -> bool {
+    let (added, removed) = (plan.added_boundaries(), plan.removed_boundaries());
+    let is_start = |key: &HashKey| loads.shards.iter().any(|it| it.range.start() == *key);
+    let is_distinct = |keys: &[HashKey]| keys.is_sorted_by(|one, other| one < other);
+    added.len() + removed.len() <= CHANGED_BOUNDARIES_MAX
+        && is_distinct(&added)
+        && is_distinct(&removed)
+        && !added.iter().any(is_start)
+        && removed
+            .iter()
+            .all(|key| is_start(key) && *key != HashKey::MIN)
+}
+
 proptest! {
     #[test]
-    fn every_plan_covers_all_hash_keys_and_respects_the_bounds((policy, shards, scenario) in any_scenario()) {
+    fn no_plan_is_rejected((policy, shards, scenario) in any_scenario(), headroom in any_headroom()) {
         let mut simulation = Simulation::new(policy, shards);
+        simulation.headroom = headroom;
         for period in scenario {
             let load = offered(&period);
             for tick in 0..period.ticks {
@@ -78,14 +103,9 @@ proptest! {
                 let after = plan.shards_after();
                 prop_assert!(after <= simulation.policy.max_shards.max(before));
                 prop_assert!(plan.merges.is_empty() || after >= simulation.policy.floor().min(before));
-                let removed: u32 = plan.merges.iter().map(Merge::loss).sum();
-                prop_assert!(removed <= before.div_ceil(2));
-                let is_silent = loads.shards.iter().all(|it| it.reading.is_none());
-                prop_assert!(!is_silent || plan.merges.is_empty());
-                for split in &plan.splits {
-                    let shard = loads.shard(split.shard).expect("the plan contains existing shards");
-                    prop_assert!(split.parts(shard.range).is_some(), "cuts are inside the range and ascending");
-                }
+                let is_unknown = loads.shards.iter().any(|it| it.reading.is_none());
+                prop_assert!(!is_unknown || plan.removed_boundaries().is_empty());
+                prop_assert!(is_valid(&plan, &loads), "{plan:?}");
                 simulation.execute(&plan);
                 prop_assert!(simulation.covers_all_keys());
                 prop_assert_eq!(simulation.count(), after);
@@ -115,8 +135,32 @@ proptest! {
     }
 
     #[test]
-    fn a_constant_load_leads_to_a_stable_shard_count((policy, shards, scenario) in any_scenario()) {
+    fn no_merge_throttles_a_load_of_its_window((policy, shards, scenario) in any_scenario()) {
         let mut simulation = Simulation::new(policy, shards);
+        let ticks = scenario.iter().flat_map(|period| (0..period.ticks).map(move |_| period));
+        let ticks: Vec<_> = ticks.collect();
+        for (tick, period) in ticks.iter().enumerate() {
+            let plan = simulation.tick(&offered(period));
+            let before = simulation.shards.clone();
+            simulation.execute(&plan);
+            let is_idle = |why| matches!(why, MergeReason::Idle { .. });
+            if plan.shards_after() < plan.open_shards && plan.merges.iter().all(|it| is_idle(it.why)) {
+                let merged = simulation.shards.iter().filter(|new| {
+                    !before.iter().any(|old| old.1.contains(new.1.start()) && old.1.contains(new.1.end()))
+                });
+                for (_, range, _) in merged {
+                    for seen in &ticks[tick.saturating_sub(8)..=tick] {
+                        prop_assert!(offered(seen)(*range) <= 1.02, "{}", plan.reason(500));
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_steady_load_ends_in_a_steady_state((policy, shards, scenario) in any_scenario(), headroom in any_headroom()) {
+        let mut simulation = Simulation::new(policy, shards);
+        simulation.headroom = headroom;
         let period = &scenario[0];
         let load = offered(period);
         simulation.run(Duration::from_mins(40), &load);
@@ -135,7 +179,7 @@ proptest! {
         let text = serde_json::to_string(&persisted).expect("it can be written");
         prop_assert!(text.len() < 32_000, "{}", text.len());
         let read: PersistedHistory = serde_json::from_str(&text).expect("it can be read");
-        let restored = History::restored(read, simulation.now).persisted();
+        let restored = History::restored(read).persisted();
         prop_assert_eq!(serde_json::to_string(&restored).expect("as before"), text);
     }
 }

@@ -1,9 +1,15 @@
 //! The measured loads of a stream's shards.
 
+use std::time::Duration;
+
 use thiserror::Error;
 
+use crate::load_meter::LoadReport;
 use crate::quota::ShardLimits;
 use crate::{HashKeyRange, ShardId, Timestamp};
+
+/// Reports that are further apart may both contain the whole load, before and after a change of the leader.
+const SIMULTANEOUS: Duration = Duration::from_secs(1);
 
 /// The write limits of one shard, per second. `None`: no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,90 +30,68 @@ impl WriteLimits {
     pub const fn are_none(&self) -> bool {
         self.bytes_per_sec.is_none() && self.records_per_sec.is_none()
     }
-
-    /// The load as a fraction of the limits. The larger of the two fractions counts.
-    fn load(&self, bytes: f64, records: f64) -> f64 {
-        let of = |rate: f64, limit: Option<u64>| limit.map_or(0.0, |limit| rate / as_f64(limit));
-        of(bytes, self.bytes_per_sec).max(of(records, self.records_per_sec))
-    }
 }
 
-/// The offered load of one shard, per second.
+/// The load of a shard or of one of its replicas, at one time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Reading {
     at: Timestamp,
-    accepted_bytes: f64,
-    accepted_records: f64,
-    refused_bytes: f64,
-    refused_records: f64,
+    report: LoadReport,
 }
 
-/// A rate is not a number, negative or implausibly high.
+/// A value is not a number, negative or implausibly high.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("a rate is negative, not a number or implausibly high")]
+#[error("a load is negative, not a number or implausibly high")]
 pub struct ImplausibleReading;
 
-/// Implausible rates: above a terabyte or a billion records per second.
-const IMPLAUSIBLE_BYTES: f64 = 1e12;
-const IMPLAUSIBLE_RECORDS: f64 = 1e9;
-
 impl Reading {
-    /// Rates measured up to `at`. Each pair is bytes and records per second.
-    pub fn new(
-        at: Timestamp,
-        accepted: (f64, f64),
-        refused: (f64, f64),
-    ) -> Result<Self, ImplausibleReading> {
-        let is_plausible = |(bytes, records): (f64, f64)| {
-            (0.0..IMPLAUSIBLE_BYTES).contains(&bytes)
-                && (0.0..IMPLAUSIBLE_RECORDS).contains(&records)
-        };
-        if is_plausible(accepted) && is_plausible(refused) {
-            Ok(Self {
-                at,
-                accepted_bytes: accepted.0,
-                accepted_records: accepted.1,
-                refused_bytes: refused.0,
-                refused_records: refused.1,
-            })
+    /// The report that a replica made at `at`.
+    pub fn new(at: Timestamp, report: LoadReport) -> Result<Self, ImplausibleReading> {
+        if report.is_plausible() {
+            Ok(Self { at, report })
         } else {
             Err(ImplausibleReading)
         }
+    }
+
+    /// The reading of a shard, from that of each replica. A replica whose pod is silent has none.
+    ///
+    /// A replica counts writes only while it leads, so the rates of one moment add up. The load is unknown if a replica
+    /// is silent and the others take no writes: it may be the leader.
+    pub fn of_replicas(replicas: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        let replicas: Vec<_> = replicas.into_iter().collect();
+        let known = || replicas.iter().flatten();
+        let highest = |of: fn(&LoadReport) -> f64| {
+            let higher = |one: &&Self, other: &&Self| of(&one.report).total_cmp(&of(&other.report));
+            known().max_by(|one, other| higher(one, other).then(other.at.cmp(&one.at)))
+        };
+        let at = highest(|it| it.accepted + it.throttled)?.at;
+        let sum = |of: fn(&LoadReport) -> f64| {
+            let moment = at.minus(SIMULTANEOUS)..=at.plus(SIMULTANEOUS);
+            let simultaneous = known().filter(|it| moment.contains(&it.at));
+            simultaneous.map(|it| of(&it.report)).sum::<f64>()
+        };
+        let peaked = highest(|it| it.peak)?;
+        let peaked_before = at.saturating_since(peaked.at).as_secs_f64();
+        let report = LoadReport {
+            load: sum(|it| it.load),
+            accepted: sum(|it| it.accepted),
+            throttled: sum(|it| it.throttled),
+            peak: peaked.report.peak,
+            peak_age_secs: peaked.report.peak_age_secs + peaked_before,
+            read: highest(|it| it.read)?.report.read,
+            reader_pace: highest(|it| -it.reader_pace)?.report.reader_pace,
+        };
+        let has_writes = report.accepted + report.throttled > 0.0;
+        (has_writes || replicas.iter().all(Option::is_some)).then_some(Self { at, report })
     }
 
     pub const fn at(&self) -> Timestamp {
         self.at
     }
 
-    /// The offered load, as a fraction of the shard's limits.
-    pub fn load(&self, limits: &WriteLimits) -> f64 {
-        limits.load(
-            self.accepted_bytes + self.refused_bytes,
-            self.accepted_records + self.refused_records,
-        )
-    }
-
-    /// The accepted load, as a fraction of the shard's limits.
-    pub fn accepted_load(&self, limits: &WriteLimits) -> f64 {
-        limits.load(self.accepted_bytes, self.accepted_records)
-    }
-
-    /// The refused fraction of the offered load.
-    pub fn refused_share(&self) -> f64 {
-        let share = |refused: f64, accepted: f64| {
-            if refused > 0.0 {
-                refused / (refused + accepted)
-            } else {
-                0.0
-            }
-        };
-        share(self.refused_bytes, self.accepted_bytes)
-            .max(share(self.refused_records, self.accepted_records))
-    }
-
-    /// Offered bytes per second.
-    pub fn offered_bytes(&self) -> f64 {
-        self.accepted_bytes + self.refused_bytes
+    pub const fn report(&self) -> &LoadReport {
+        &self.report
     }
 }
 
@@ -119,8 +103,16 @@ pub struct ShardLoad {
     pub range: HashKeyRange,
     /// Since when the shard has accepted records.
     pub opened_at: Timestamp,
-    /// The newest reading, if there is one.
+    /// The newest reading. `None` if the load is unknown.
     pub reading: Option<Reading>,
+}
+
+/// How many more open shards each limit outside of the policy allows. `None`: unknown or unlimited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Headroom {
+    pub stream: Option<u32>,
+    pub account: Option<u32>,
+    pub pool: Option<u32>,
 }
 
 /// The open shards of a stream, with their loads.
@@ -131,15 +123,12 @@ pub struct StreamLoads {
     pub limits: WriteLimits,
     /// Whether a reshard is running, regardless of what triggered it.
     pub is_resharding: bool,
-    /// How many more shards fit on the pods; `None` if unknown. Splits and merges work in pairs of shards, and a closed
-    /// shard occupies its place until its records expire. A split into `n` parts therefore needs `2 (n − 1)` places,
-    /// and a merge of `n` shards needs `n − 1`.
-    pub capacity: Option<u32>,
+    pub headroom: Headroom,
 }
 
 impl StreamLoads {
     pub fn open_shards(&self) -> u32 {
-        u32::try_from(self.shards.len()).unwrap_or(u32::MAX)
+        count(self.shards.len())
     }
 
     pub fn shard(&self, id: ShardId) -> Option<&ShardLoad> {
@@ -147,10 +136,23 @@ impl StreamLoads {
     }
 }
 
+/// A number of shards or boundaries.
+pub(super) fn count(length: usize) -> u32 {
+    u32::try_from(length).unwrap_or(u32::MAX)
+}
+
+/// The number of shards that `load` fills, at least 1.
 #[allow(
-    clippy::cast_precision_loss,
-    reason = "a limit of 2^53 bytes a second is beyond all measure"
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "positive, and `as` keeps what is too large at the greatest"
 )]
-fn as_f64(limit: u64) -> f64 {
-    (limit as f64).max(1.0)
+pub(super) fn shards_for(load: f64) -> u32 {
+    load.ceil().max(1.0) as u32
+}
+
+/// The fraction of all hash keys in the range.
+#[allow(clippy::cast_precision_loss, reason = "a fraction")]
+pub(super) fn width(range: HashKeyRange) -> f64 {
+    range.span() as f64 / u128::MAX as f64
 }

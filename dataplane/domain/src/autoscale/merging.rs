@@ -1,164 +1,241 @@
-//! Selects adjacent shards to merge, after a long time with low load.
+//! Merges adjacent shards after a long time with low load, in as few reshards as possible.
 
 use std::time::Duration;
 
-use super::averages::Averages;
-use super::history::{History, boundaries, combined_load};
-use super::loads::{ShardLoad, StreamLoads};
-use super::plan::{Merge, MergeReason, Plan};
-use super::policy::Policy;
-use crate::{HashKey, Timestamp};
+use super::loads::{ShardLoad, count, width};
+use super::plan::{Hold, Merge, MergeReason, Move, Plan};
+use super::policy::Strategy;
+use super::shard_history::Usage;
+use super::{Inputs, aws_on_demand, reserve, room};
+use crate::{HashKey, ShardId, Timestamp};
 
-/// A shard is not merged before this age, or a third of the stabilization window if that is shorter, because its
-/// averages are not reliable yet.
-const MERGE_AGE_MIN: Duration = Duration::from_mins(5);
+/// The peaks of merged shards add up to at most this.
+const PEAK_MAX: f64 = 0.9;
+/// A reshard is worth its cost if it removes one shard in this many. Smaller merges wait for a second window.
+const WORTHWHILE: u32 = 5;
 
-/// Returns the merges that the load allows, least loaded first. Each shard is in at most one of them. Sets
-/// `next_merge_at` of the plan if a merge is possible later.
-///
-/// The load of a pair is checked over the whole window. The combined load of three or more shards has no such history,
-/// so they are merged only if it is currently below half the threshold.
-pub(super) fn by_load(
-    policy: &Policy,
-    loads: &StreamLoads,
-    history: &History,
-    now: Timestamp,
-    plan: &mut Plan,
-) -> Vec<Merge> {
-    let mut runs: Vec<Run> = Vec::new();
-    for (left, right) in boundaries(loads) {
-        let averages = history.averages(left.id).zip(history.averages(right.id));
-        let Some((of_left, of_right)) = averages else {
-            continue;
-        };
-        if !can_merge(
-            policy,
-            history,
-            (left, of_left),
-            (right, of_right),
-            now,
-            plan,
-        ) {
-            continue;
-        }
-        let current = runs.last_mut().filter(|run| run.ends_with(left));
-        match current {
-            Some(run) if run.sum_with(of_right) < policy.merge_below() / 2.0 => {
-                run.extend(right, of_right);
-            }
-            // The previous run already contains the left shard.
-            Some(_) => {}
-            None => runs.push(Run::new((left, of_left), (right, of_right))),
-        }
+/// Adds the merges that are due to an empty plan.
+pub(super) fn merge(inputs: Inputs<'_>, plan: &mut Plan) {
+    if !inputs.may_remove_boundaries() {
+        return;
     }
-    if runs.is_empty() && plan.open_shards > policy.max_shards {
-        return merges_above_maximum(policy, loads, history);
+    let (open, allowed) = (plan.open_shards, room::removable(inputs));
+    let maximum = inputs.policy.max_shards;
+    if open > maximum {
+        plan.desired_shards = plan.desired_shards.min(maximum);
+        plan.merges = down_to_maximum(inputs, allowed.min(open - maximum));
+        return;
     }
-    runs.sort_by(|one, other| one.sum().total_cmp(&other.sum()));
-    let window = policy.scale_down.stabilization;
-    runs.into_iter().map(|run| run.into_merge(window)).collect()
-}
-
-/// Whether the boundary between two shards can be removed. If only the time is missing, updates `next_merge_at`.
-fn can_merge(
-    policy: &Policy,
-    history: &History,
-    (left, of_left): (&ShardLoad, &Averages),
-    (right, of_right): (&ShardLoad, &Averages),
-    now: Timestamp,
-    plan: &mut Plan,
-) -> bool {
-    let Some(removable_at) = history.removable_at(policy, right, now) else {
-        return false;
+    let Some(due) = due_at(inputs, inputs.now) else {
+        return;
     };
-    if combined_load(of_left, of_right) >= policy.merge_below() {
-        return false;
+    let desired = plan.desired_shards.saturating_sub(due.loss());
+    plan.desired_shards = desired.max(inputs.policy.floor());
+    plan.hold = lagging_consumer(inputs);
+    if plan.hold.is_some() || allowed == 0 {
+        return;
     }
-    let young = MERGE_AGE_MIN.min(policy.scale_down.stabilization / 3);
-    let opened_at = left.opened_at.max(right.opened_at);
-    let removable_at = removable_at.max(opened_at.plus(young));
-    if removable_at > now && plan.open_shards > policy.floor() {
-        let sooner = plan
-            .next_merge_at
-            .map_or(removable_at, |at| at.min(removable_at));
-        plan.next_merge_at = Some(sooner);
+    let Proposal { mut merges, even } = due;
+    if let Some(even) = even.filter(|it| it.loss() <= allowed) {
+        return plan.moves.push(even);
     }
-    removable_at <= now
+    if merges.is_empty() {
+        let usage = |shard: &ShardLoad| usage(inputs, shard, inputs.now, 1);
+        return plan
+            .moves
+            .extend(reserve::even_shards(inputs, open - allowed, usage));
+    }
+    let mut left = allowed;
+    for merge in &mut merges {
+        merge.at.truncate(left as usize);
+        merge.shards.truncate(merge.at.len() + 1);
+        left -= merge.loss();
+    }
+    merges.retain(|merge| !merge.at.is_empty());
+    plan.merges = merges;
 }
 
-/// Adjacent shards that are merged into one.
-struct Run {
-    shards: Vec<crate::ShardId>,
-    at: Vec<HashKey>,
-    fast: f64,
-    slow: f64,
+fn lagging_consumer(inputs: Inputs<'_>) -> Option<Hold> {
+    let is_slow = |it: &ShardLoad| {
+        inputs
+            .measured(it)
+            .is_some_and(|it| it.read_capacity().is_some())
+    };
+    let name = inputs.history.consumers.lagging.clone();
+    (name.is_some() || inputs.loads.shards.iter().any(is_slow)).then_some(Hold::LagGrows(name))
+}
+
+/// What the load allows to merge.
+pub(super) struct Proposal {
+    merges: Vec<Merge>,
+    /// The even shards of the minimum, if the load allows them and the merges do not end there.
+    even: Option<Move>,
+}
+
+impl Proposal {
+    fn loss(&self) -> u32 {
+        let merged = || self.merges.iter().map(Merge::loss).sum();
+        self.even.as_ref().map_or_else(merged, Move::loss)
+    }
+}
+
+/// The merges that are due at `at`, if the load stays as it is until then.
+pub(super) fn due_at(inputs: Inputs<'_>, at: Timestamp) -> Option<Proposal> {
+    let (open, floor) = (inputs.loads.open_shards(), inputs.policy.floor());
+    if open <= floor {
+        return None;
+    }
+    let proposal = propose(inputs, at, 1);
+    let loss = proposal.loss();
+    let left = open.saturating_sub(loss);
+    // While a falling load leaves the window, each round would find some more shards to merge.
+    let is_last = || {
+        let soon = at.plus(inputs.policy.scale_down.stabilization / 4);
+        propose(inputs, soon, 1).loss() <= loss + left / WORTHWHILE
+    };
+    let is_due = loss > 0
+        && (left <= floor
+            || loss * WORTHWHILE >= open && is_last()
+            || propose(inputs, at, 2).loss() > 0);
+    is_due.then_some(proposal)
+}
+
+/// The highest loads of a shard in the last `windows` stabilization windows before `at`. `None` if they are not known.
+fn usage(inputs: Inputs<'_>, shard: &ShardLoad, at: Timestamp, windows: u32) -> Option<Usage> {
+    let window = inputs.history.merge_window(inputs.policy, shard, at);
+    let (history, start) = (inputs.measured(shard)?, at.minus(window * windows));
+    (history.is_known_since(start)).then(|| history.usage_since(start))
+}
+
+fn propose(inputs: Inputs<'_>, at: Timestamp, windows: u32) -> Proposal {
+    let (floor, width_max) = (inputs.policy.floor(), reserve::width_max(inputs));
+    let usage = |shard: &ShardLoad| usage(inputs, shard, at, windows);
+    let mut spare = inputs
+        .loads
+        .open_shards()
+        .saturating_sub(match inputs.policy.strategy {
+            Strategy::Load => floor,
+            Strategy::AwsOnDemand => floor.max(aws_on_demand::shards_to_keep(inputs.history)),
+        });
+    let may_reach_floor = spare + floor == inputs.loads.open_shards();
+    let (mut runs, mut current) = (Vec::new(), None::<Run>);
+    for shard in &inputs.loads.shards {
+        match (&mut current, usage(shard)) {
+            (Some(run), Some(next))
+                if spare > 0
+                    && fits(inputs, run.usage.plus(next))
+                    && run.width + width(shard.range) <= width_max
+                    && !reserve::is_even_boundary(shard.range.start(), floor) =>
+            {
+                run.join(Run::of(shard, next));
+                spare -= 1;
+            }
+            (_, next) => {
+                let ended = std::mem::replace(&mut current, next.map(|it| Run::of(shard, it)));
+                runs.extend(ended.filter(|run| run.shards.len() > 1));
+            }
+        }
+    }
+    runs.extend(current.filter(|run| run.shards.len() > 1));
+    // If a rate allows only some of them, the narrowest go first.
+    runs.sort_by(|one, other| one.width.total_cmp(&other.width));
+    let window = inputs.policy.scale_down.stabilization;
+    let merges = runs.into_iter().map(|run| run.into_idle_merge(window));
+    let even = (may_reach_floor && spare > 0).then(|| reserve::even_shards(inputs, floor, usage));
+    Proposal {
+        merges: merges.collect(),
+        even: even.flatten(),
+    }
+}
+
+/// Whether one shard takes this load, and its consumers keep up with it.
+pub(super) fn fits(inputs: Inputs<'_>, usage: Usage) -> bool {
+    let below = match inputs.policy.strategy {
+        Strategy::Load => inputs.policy.merge_below(),
+        Strategy::AwsOnDemand => aws_on_demand::HALF_FULL,
+    };
+    usage.mean < below * inputs.history.consumers.capacity()
+        && usage.peak < PEAK_MAX
+        && usage.read < PEAK_MAX
+}
+
+/// There are more shards than `max_shards`, for example after it was lowered. Removes `number`, whatever their load.
+fn down_to_maximum(inputs: Inputs<'_>, number: u32) -> Vec<Merge> {
+    let runs = inputs.loads.shards.iter().map(|shard| {
+        let usage = inputs.measured(shard)?.usage_since(inputs.now);
+        Some(Run::of(shard, usage))
+    });
+    let why = MergeReason::AboveMaximum {
+        maximum: inputs.policy.max_shards,
+    };
+    let runs = join_cheapest(runs.collect(), number, |_| true).into_iter();
+    runs.map(|run| run.into_merge(why)).collect()
+}
+
+/// Removes up to `number` boundaries between adjacent `runs`: those with the least load, and of idle ones the narrowest.
+/// A shard without a run stays. Returns the runs of several shards.
+pub(super) fn join_cheapest(
+    mut runs: Vec<Option<Run>>,
+    number: u32,
+    is_allowed: impl Fn(Usage) -> bool,
+) -> Vec<Run> {
+    // A shard of the mean width costs as much as a tenth of the write limit.
+    let width_cost = 0.1 * f64::from(count(runs.len()));
+    for _ in 0..number {
+        let pairs = runs.windows(2).enumerate().filter_map(|(index, pair)| {
+            let (left, right) = (pair[0].as_ref()?, pair[1].as_ref()?);
+            let usage = left.usage.plus(right.usage);
+            let cost = usage.mean.max(usage.peak) + width_cost * (left.width + right.width);
+            is_allowed(usage).then_some((index, cost))
+        });
+        let Some((index, _)) = pairs.min_by(|one, other| one.1.total_cmp(&other.1)) else {
+            break;
+        };
+        if let (Some(right), Some(left)) = (runs.remove(index + 1), &mut runs[index]) {
+            left.join(right);
+        }
+    }
+    let runs = runs.into_iter().flatten();
+    runs.filter(|run| run.shards.len() > 1).collect()
+}
+
+/// Adjacent shards that become one.
+pub(super) struct Run {
+    /// Each with its first hash key.
+    shards: Vec<(ShardId, HashKey)>,
+    pub(super) usage: Usage,
+    width: f64,
 }
 
 impl Run {
-    fn new(left: (&ShardLoad, &Averages), right: (&ShardLoad, &Averages)) -> Self {
-        let mut run = Self {
-            shards: vec![left.0.id],
-            at: Vec::new(),
-            fast: left.1.fast,
-            slow: left.1.slow,
-        };
-        run.extend(right.0, right.1);
-        run
-    }
-
-    fn extend(&mut self, next: &ShardLoad, averages: &Averages) {
-        self.shards.push(next.id);
-        self.at.push(next.range.start());
-        self.fast += averages.fast;
-        self.slow += averages.slow;
-    }
-
-    fn ends_with(&self, shard: &ShardLoad) -> bool {
-        self.shards.last() == Some(&shard.id)
-    }
-
-    fn sum(&self) -> f64 {
-        self.fast.max(self.slow)
-    }
-
-    fn sum_with(&self, next: &Averages) -> f64 {
-        (self.fast + next.fast).max(self.slow + next.slow)
-    }
-
-    fn into_merge(self, quiet: Duration) -> Merge {
-        let why = MergeReason::Idle {
-            sum: self.sum(),
-            quiet_secs: quiet.as_secs(),
-        };
-        Merge {
-            shards: self.shards,
-            at: self.at,
-            why,
+    pub(super) fn of(shard: &ShardLoad, usage: Usage) -> Self {
+        Self {
+            shards: vec![(shard.id, shard.range.start())],
+            usage,
+            width: width(shard.range),
         }
     }
-}
 
-/// There are more shards than `max_shards`, for example after it was lowered. Merges the least loaded pairs.
-fn merges_above_maximum(policy: &Policy, loads: &StreamLoads, history: &History) -> Vec<Merge> {
-    let why = MergeReason::AboveMaximum {
-        maximum: policy.max_shards,
-    };
-    let pairs = boundaries(loads).filter_map(|(left, right)| {
-        let averages = history.averages(left.id).zip(history.averages(right.id))?;
-        Some((
-            combined_load(averages.0, averages.1),
-            pair(left, right, why),
-        ))
-    });
-    let mut pairs: Vec<_> = pairs.collect();
-    pairs.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-    pairs.into_iter().map(|(_, merge)| merge).collect()
-}
+    fn join(&mut self, next: Self) {
+        self.shards.extend(next.shards);
+        self.usage = self.usage.plus(next.usage);
+        self.width += next.width;
+    }
 
-pub(super) fn pair(left: &ShardLoad, right: &ShardLoad, why: MergeReason) -> Merge {
-    Merge {
-        shards: vec![left.id, right.id],
-        at: vec![right.range.start()],
-        why,
+    fn into_idle_merge(self, window: Duration) -> Merge {
+        let why = MergeReason::Idle {
+            sum: self.usage.mean,
+            peak: self.usage.peak,
+            quiet_secs: window.as_secs(),
+        };
+        self.into_merge(why)
+    }
+
+    pub(super) fn into_merge(self, why: MergeReason) -> Merge {
+        Merge {
+            shards: self.shards.iter().map(|(id, _)| *id).collect(),
+            at: self.shards.iter().skip(1).map(|(_, key)| *key).collect(),
+            why,
+        }
     }
 }

@@ -2,27 +2,27 @@
 //! are. It only returns a plan.
 //!
 //! ```text
-//! loads ─► History::observe     averages over 15 s and 60 s, when each boundary was last needed
+//! loads ─► History::observe   averages, bursts, the highest load of each shard, what consumers can read
 //!              │
 //!              ▼
-//! decide ─► splits   each overloaded shard, into as many parts as it needs, at quantiles of the load
-//!        ─► merges   adjacent shards with low load over a long time
-//!        ─► guards   minimum and maximum, rates, capacity: what is not done, and why
+//! decide ─► room         how many shards the stream, account, pool and rates allow
+//!        ─► splitting    overloaded shards and those with a slow consumer, at quantiles of the load
+//!        ─► rebalancing  without room: moves boundaries to where the load is
+//!        ─► reserve      even hash key ranges for the minimum
+//!        ─► merging      adjacent shards with low load over a long time
 //!              │
 //!              ▼
-//!           Plan     what to do now, with the measured values; active limits; hot keys
+//!           Plan         what to do now, with the measured values; active limits; hot keys
 //! ```
 //!
 //! # Design
 //!
-//! * The autoscaler uses the **offered** load, accepted and refused together. From the accepted load alone, a throttled
-//!   shard would only look full.
-//! * **Splits are fast, merges are slow.** An unnecessary split costs one more shard for some minutes; a late split
-//!   costs refused records. There are two averages, because one that detects a step quickly would overreact to a shard
-//!   that is nearly full.
-//! * **Merges need evidence.** For each boundary, the history records when the two adjacent shards last had too much
-//!   load for one. A missing reading counts as load. Missing metrics, a restart or another reshard therefore only delay
-//!   merges.
+//! * The load is what producers **offer for the first time**. From the accepted load alone, a throttled shard would only
+//!   look full. With retries, it would look many times as loaded as it is.
+//! * **Splits are early and generous, merges late and together.** A throttled put costs most, then a late record, then a
+//!   reshard, which stalls consumers. An idle shard costs least.
+//! * **Merges need evidence.** The highest loads of the shards within the stabilization window must fit one shard, even
+//!   if they all come at once. After a time without readings, the window starts again.
 //! * **Flapping doubles the stabilization window.** A boundary that returns within an hour after its removal stays
 //!   twice as long, up to four hours. After a day it is treated like any other.
 //! * **Hot keys are isolated and reported.** A single key cannot be split, so there is no endless series of splits.
@@ -31,13 +31,14 @@
 //!
 //! **Invariants:**
 //! * A plan keeps all hash keys covered without gaps and overlaps.
-//! * A plan never exceeds `max_shards`, and merges never go below the minimum.
-//! * No merge is based on a missing, old or implausible reading.
+//! * A plan stays within `max_shards` and the limits of the stream, account, pool and catalog.
+//! * Merges never go below the minimum.
+//! * No boundary is removed while the load of a shard is unknown.
 //! * There is no plan while the stream is being resharded.
 
 mod averages;
 mod aws_on_demand;
-mod guards;
+mod consumers;
 mod history;
 mod hot_key;
 mod loads;
@@ -45,21 +46,34 @@ mod merging;
 mod persisted;
 mod plan;
 mod policy;
+mod reasons;
+mod rebalancing;
+mod reserve;
+mod room;
+mod shard_history;
 mod split_points;
 mod splitting;
+mod window_max;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use history::History;
-pub use loads::{ImplausibleReading, Reading, ShardLoad, StreamLoads, WriteLimits};
+pub use loads::{Headroom, ImplausibleReading, Reading, ShardLoad, StreamLoads, WriteLimits};
 pub use persisted::PersistedHistory;
-pub use plan::{Hold, HotKey, Limit, Merge, MergeReason, Plan, Split, SplitReason};
-pub use policy::{
-    HotKeyPolicy, Policy, RatePolicy, RateUnit, ScalingRules, SelectPolicy, Strategy,
+pub use plan::{
+    Hold, HotKey, Limit, Merge, MergeReason, Minimum, Move, MoveReason, Plan, Split, SplitReason,
 };
+pub use policy::{
+    HotKeyPolicy, Policy, RatePolicy, RateUnit, ScalingRules, ScheduledMinimum, SelectPolicy,
+    Strategy,
+};
+pub use split_points::{SplitRequest, split_points};
 
 use crate::load_sketch::LoadSketch;
 use crate::{ShardId, Timestamp};
+use room::Room;
+use shard_history::ShardHistory;
 
 #[cfg(test)]
 mod autoscale_test;
@@ -67,19 +81,58 @@ mod autoscale_test;
 mod fixture;
 #[cfg(test)]
 mod invariants_test;
+#[cfg(test)]
+mod limits_test;
+#[cfg(test)]
+mod traffic_test;
 
 /// The available load sketches, for the shards that [`shards_to_sketch`] requested.
 pub type Sketches = BTreeMap<ShardId, LoadSketch>;
 
+/// The inputs of a decision.
+#[derive(Clone, Copy)]
+struct Inputs<'a> {
+    policy: &'a Policy,
+    loads: &'a StreamLoads,
+    history: &'a History,
+    now: Timestamp,
+}
+
+impl<'a> Inputs<'a> {
+    /// The history of a shard with a recent reading.
+    fn measured(&self, shard: &ShardLoad) -> Option<&'a ShardHistory> {
+        self.history.measured(self.policy, shard.id, self.now)
+    }
+
+    /// The number of shards whose load is unknown now. A new shard has none until its first reading.
+    fn unmeasured(&self) -> usize {
+        let is_known = |it: &&ShardLoad| it.reading.is_some() && self.measured(it).is_some();
+        self.loads.shards.len() - self.loads.shards.iter().filter(is_known).count()
+    }
+
+    fn may_remove_boundaries(&self) -> bool {
+        self.policy.scale_down.select != SelectPolicy::Disabled && self.unmeasured() == 0
+    }
+}
+
 /// The shards for which the next decision needs a sketch.
-pub fn shards_to_sketch(policy: &Policy, loads: &StreamLoads, history: &History) -> Vec<ShardId> {
-    let floor_is_missed = loads.open_shards() < policy.floor();
-    let near = splitting::SKETCH_FROM * policy.split_above_slow();
-    let shards = loads.shards.iter().filter(|shard| {
-        let averages = history.averages(shard.id);
-        floor_is_missed || averages.is_some_and(|it| it.fast.max(it.slow) >= near)
-    });
-    shards.map(|shard| shard.id).collect()
+pub fn shards_to_sketch(
+    policy: &Policy,
+    loads: &StreamLoads,
+    history: &History,
+    now: Timestamp,
+) -> Vec<ShardId> {
+    if policy.is_paused || loads.is_resharding || policy.strategy != Strategy::Load {
+        return Vec::new();
+    }
+    let inputs = Inputs {
+        policy,
+        loads,
+        history,
+        now,
+    };
+    let overloads = splitting::overloads(inputs);
+    overloads.iter().map(|it| it.shard.id).collect()
 }
 
 /// Creates the plan. The history must have observed `loads` ([`History::observe`]).
@@ -90,6 +143,12 @@ pub fn decide(
     history: &History,
     now: Timestamp,
 ) -> Plan {
+    let inputs = Inputs {
+        policy,
+        loads,
+        history,
+        now,
+    };
     let mut plan = Plan::empty(loads, history);
     if policy.is_paused {
         return plan.held(Hold::Paused);
@@ -100,33 +159,49 @@ pub fn decide(
     if loads.limits.are_none() {
         return plan.held(Hold::NoLimits);
     }
-    let measured = history.measured(policy, loads, now);
-    let is_complete = measured.len() == loads.shards.len();
-    plan.unmeasured = loads.shards.len() - measured.len();
-    let proposed = match policy.strategy {
-        Strategy::Load => splitting::by_load(policy, loads, sketches, &measured, now),
-        Strategy::AwsOnDemand => aws_on_demand::splits(policy, loads, &measured, now),
-    };
-    plan.hot_keys = proposed.hot_keys;
-    plan.add_wanted_shards(proposed.splits.iter().map(Split::gain).sum());
-    let places = guards::admit_splits(
-        policy,
-        loads.capacity,
-        history,
-        proposed.splits,
-        now,
-        &mut plan,
-    );
-    splitting::up_to_floor(policy, loads, sketches, now, &mut plan);
-    if is_complete {
-        let merges = match policy.strategy {
-            Strategy::Load => merging::by_load(policy, loads, history, now, &mut plan),
-            Strategy::AwsOnDemand => aws_on_demand::merges(policy, loads, history, now),
-        };
-        guards::admit_merges(policy, places, history, merges, now, &mut plan);
+    plan.unmeasured = inputs.unmeasured();
+    let mut room = Room::of(inputs);
+    match policy.strategy {
+        Strategy::Load => splitting::split(inputs, sketches, &mut room, &mut plan),
+        Strategy::AwsOnDemand => aws_on_demand::split(inputs, &mut room, &mut plan),
     }
-    if plan.is_empty() && !is_complete {
+    reserve::split(inputs, &mut room, &mut plan);
+    // Splits are urgent, and merges in the same reshard would delay the next ones.
+    if plan.is_empty() {
+        merging::merge(inputs, &mut plan);
+    }
+    if plan.is_empty() && plan.unmeasured > 0 {
         return plan.held(Hold::Unmeasured);
     }
     plan
+}
+
+/// When shards will be merged if the load stays as it is, to within ten seconds. This costs as much as ten decisions.
+pub fn next_merge_at(
+    policy: &Policy,
+    loads: &StreamLoads,
+    history: &History,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    const PRECISION: Duration = Duration::from_secs(10);
+    let inputs = Inputs {
+        policy,
+        loads,
+        history,
+        now,
+    };
+    let is_due = |at| merging::due_at(inputs, at).is_some();
+    let (mut early, mut late) = (now, now.plus(history::kept(policy)));
+    if policy.is_paused || !inputs.may_remove_boundaries() || is_due(early) || !is_due(late) {
+        return None;
+    }
+    while late.saturating_since(early) > PRECISION {
+        let middle = early.plus(late.saturating_since(early) / 2);
+        if is_due(middle) {
+            late = middle;
+        } else {
+            early = middle;
+        }
+    }
+    Some(late)
 }

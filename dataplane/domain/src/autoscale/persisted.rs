@@ -1,11 +1,12 @@
-//! The part of the history that must survive a restart: recent merges, count changes, daily peaks and flapping
-//! boundaries. It is small enough for a status field. Averages are not stored: they are available again within a
-//! minute, and nothing is merged before.
+//! The part of the history that must survive a restart: recent merges, count changes, daily peaks, flapping
+//! boundaries and what limits the consumers. It is small enough for a status field. The loads of the shards are not
+//! stored, so the stabilization window for merges starts again.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use super::consumers::ConsumerLimit;
 use super::history::{Boundary, History, STORED_EVENTS_MAX};
 use crate::{HashKey, HashKeyRange, Timestamp};
 
@@ -21,6 +22,8 @@ pub struct PersistedHistory {
     peaks: VecDeque<DailyPeak>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     flapped: Vec<FlappedBoundary>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    consumers: Option<ConsumerLimit>,
 }
 
 /// Shards that were merged.
@@ -68,6 +71,7 @@ impl History {
             merges: self.merges.clone(),
             changes: self.changes.clone(),
             peaks: self.peaks.clone(),
+            consumers: self.consumers.limit,
             flapped: flapped
                 .take(STORED_EVENTS_MAX)
                 .map(|(key, boundary)| FlappedBoundary {
@@ -79,16 +83,16 @@ impl History {
         }
     }
 
-    /// Restores a history that another process has stored. All boundaries count as needed at `now`.
-    pub fn restored(persisted: PersistedHistory, now: Timestamp) -> Self {
+    /// Restores a history that another process has stored.
+    pub fn restored(persisted: PersistedHistory) -> Self {
         let mut history = Self::default();
         history.merges = persisted.merges;
         history.changes = persisted.changes;
         history.peaks = persisted.peaks;
+        history.consumers.limit = persisted.consumers;
         for flapped in persisted.flapped {
             let boundary = Boundary {
                 made_at: flapped.at,
-                needed_at: now,
                 stabilization: flapped.stabilization,
             };
             history.boundaries.insert(flapped.key, boundary);
@@ -111,8 +115,12 @@ mod tests {
             "peaks": [{"day": 6, "loadHundredths": 7}],
             "flapped": [{"key": "8", "at": 9, "patience": 10}],
         });
-        let history: PersistedHistory =
-            serde_json::from_value(stored.clone()).expect("a stored history");
-        assert_eq!(json!(history), stored);
+        let per_shard = json!({"consumers": {"kind": "perShard", "thousandths": 1, "at": 2}});
+        let total = json!({"consumers": {"kind": "total", "at": 3}});
+        for stored in [stored, per_shard, total] {
+            let history: PersistedHistory =
+                serde_json::from_value(stored.clone()).expect("a stored history");
+            assert_eq!(json!(history), stored);
+        }
     }
 }

@@ -1,25 +1,26 @@
-//! A plan: what to do now, with the reasons as numbers and as text for operators.
+//! A plan: what to do now, with the reasons as numbers.
 
-use std::fmt;
+use std::collections::BTreeSet;
 
 use super::history::History;
-use super::loads::StreamLoads;
-use crate::{HashKey, HashKeyRange, ShardId, Timestamp};
+use super::loads::{ShardLoad, StreamLoads, count};
+use crate::{HashKey, ShardId, Timestamp};
 
 /// What to do now.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     pub splits: Vec<Split>,
     pub merges: Vec<Merge>,
+    pub moves: Vec<Move>,
     /// The current number of open shards.
     pub open_shards: u32,
     /// The number of shards without any limits.
     pub desired_shards: u32,
-    /// The offered load, in shards.
+    /// The offered load without retries, in shards.
     pub load: f64,
     /// The refused fraction of the load.
     pub refused_share: f64,
-    /// The number of shards without a recent reading.
+    /// The number of shards whose load is unknown.
     pub unmeasured: usize,
     /// Why the plan is empty, if the reason is not the load.
     pub hold: Option<Hold>,
@@ -27,7 +28,7 @@ pub struct Plan {
     pub limited_by: Option<Limit>,
     /// Hot keys, for which splits do not help.
     pub hot_keys: Vec<HotKey>,
-    /// When the next merge is possible, if the load does not change.
+    /// When the next merge is due if the load does not change. The caller sets it, from [`super::next_merge_at`].
     pub next_merge_at: Option<Timestamp>,
 }
 
@@ -41,7 +42,7 @@ pub struct Split {
 }
 
 /// Why a shard is split.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum SplitReason {
     /// The load is too high.
     Load {
@@ -56,8 +57,49 @@ pub enum SplitReason {
         /// Whether the split points come from a load sketch.
         is_by_sketch: bool,
     },
-    /// There are fewer shards than the minimum.
-    Floor { floor: u32 },
+    /// The mean load fits, but its peaks are throttled.
+    Bursts {
+        peak: f64,
+        /// The mean over 60 s.
+        slow: f64,
+    },
+    /// A consumer is falling behind.
+    Consumer {
+        /// The seconds of the shard that it reads in a second.
+        pace: f64,
+        /// The load of all polling consumers, as a fraction of the read limit.
+        read: f64,
+    },
+    /// The shard has more hash keys than the minimum allows.
+    Floor(Minimum),
+}
+
+/// The minimum number of shards.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Minimum {
+    pub shards: u32,
+    /// The window of the schedule that sets it.
+    pub window: Option<String>,
+}
+
+/// Adjacent shards that get other boundaries.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Move {
+    /// In the order of their hash keys.
+    pub shards: Vec<ShardId>,
+    /// Boundaries, in ascending order.
+    pub added: Vec<HashKey>,
+    pub removed: Vec<HashKey>,
+    pub why: MoveReason,
+}
+
+/// Why boundaries move.
+#[derive(Clone, Debug, PartialEq)]
+pub enum MoveReason {
+    /// A shard throttles beside others with less load, and the stream may not grow.
+    Uneven { highest: f64, mean: f64 },
+    /// The minimum needs shards of equal width.
+    Floor(Minimum),
 }
 
 /// Adjacent shards to merge.
@@ -75,17 +117,21 @@ pub struct Merge {
 pub enum MergeReason {
     /// Their combined load has been low for a long time.
     Idle {
-        /// The combined load, as a fraction of one shard's limit.
+        /// The sum of their highest means, as a fraction of one shard's limit.
         sum: f64,
+        /// The sum of their highest peaks.
+        peak: f64,
         /// For how long the load has been low, in seconds.
         quiet_secs: u64,
     },
+    /// Another shard throttles, and the stream may not grow.
+    MakeRoom { sum: f64 },
     /// There are more shards than the maximum.
     AboveMaximum { maximum: u32 },
 }
 
 /// Why nothing is done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hold {
     /// An annotation pauses the autoscaler.
     Paused,
@@ -93,8 +139,10 @@ pub enum Hold {
     Resharding,
     /// The shards have no write limit, so their utilization is unknown.
     NoLimits,
-    /// Some shards have no recent reading, and the others need no change.
+    /// The load of some shards is unknown, and the others need no change.
     Unmeasured,
+    /// Merges are due, but the lag of a consumer grows. Its name is known if it stores its position.
+    LagGrows(Option<String>),
 }
 
 /// A limit that reduces a plan.
@@ -103,8 +151,14 @@ pub enum Limit {
     MaxShards(u32),
     /// The scale-up rate of the policy.
     ScaleUpRate,
-    /// The pods have capacity for this many more shards.
-    Capacity(u32),
+    /// The server's limit on the shards of a stream.
+    Stream,
+    /// The server's limit on the shards of all streams.
+    Account,
+    /// The pods of the pool are full.
+    Pool,
+    /// A consumer is falling behind, and a split has not helped it.
+    Consumer,
 }
 
 /// A partition key with more load than one shard can take.
@@ -123,17 +177,11 @@ impl Plan {
     pub(super) fn empty(loads: &StreamLoads, history: &History) -> Self {
         let (load, refused_share) = history.totals();
         Self {
-            splits: Vec::new(),
-            merges: Vec::new(),
             open_shards: loads.open_shards(),
             desired_shards: loads.open_shards(),
             load,
             refused_share,
-            unmeasured: 0,
-            hold: None,
-            limited_by: None,
-            hot_keys: Vec::new(),
-            next_merge_at: None,
+            ..Self::default()
         }
     }
 
@@ -144,31 +192,29 @@ impl Plan {
         }
     }
 
-    pub(super) fn add_wanted_shards(&mut self, more: u32) {
-        self.desired_shards = self.desired_shards.saturating_add(more);
+    /// The shards that the plan replaces.
+    pub(super) fn changed_shards(&self) -> BTreeSet<ShardId> {
+        let merged = self.merges.iter().flat_map(|it| &it.shards);
+        let moved = self.moves.iter().flat_map(|it| &it.shards);
+        let split = self.splits.iter().map(|it| &it.shard);
+        split.chain(merged).chain(moved).copied().collect()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.splits.is_empty() && self.merges.is_empty()
+        self.splits.is_empty() && self.merges.is_empty() && self.moves.is_empty()
     }
 
     /// The number of open shards after the plan.
     pub fn shards_after(&self) -> u32 {
-        let more: u32 = self.splits.iter().map(Split::gain).sum();
-        let fewer: u32 = self.merges.iter().map(Merge::loss).sum();
+        let more = count(self.added_boundaries().len());
+        let fewer = count(self.removed_boundaries().len());
         self.open_shards.saturating_add(more).saturating_sub(fewer)
-    }
-
-    /// The number of shards that the plan creates, including intermediate ones.
-    pub fn new_shards(&self) -> u32 {
-        let cut: u32 = self.splits.iter().map(Split::new_shards).sum();
-        let merged: u32 = self.merges.iter().map(Merge::loss).sum();
-        cut.saturating_add(merged)
     }
 
     /// The first hash keys of new shards, in ascending order.
     pub fn added_boundaries(&self) -> Vec<HashKey> {
         let mut added: Vec<_> = self.splits.iter().flat_map(|it| it.at.clone()).collect();
+        added.extend(self.moves.iter().flat_map(|it| &it.added));
         added.sort_unstable();
         added
     }
@@ -176,181 +222,37 @@ impl Plan {
     /// The first hash keys of shards to merge into their predecessors, in ascending order.
     pub fn removed_boundaries(&self) -> Vec<HashKey> {
         let mut removed: Vec<_> = self.merges.iter().flat_map(|it| it.at.clone()).collect();
+        removed.extend(self.moves.iter().flat_map(|it| &it.removed));
         removed.sort_unstable();
         removed
-    }
-
-    /// The reason as one word, for `Reshard.spec.trigger`.
-    fn trigger(&self) -> &'static str {
-        let splits_load = |split: &Split| matches!(split.why, SplitReason::Load { .. });
-        let merges_idle = |merge: &Merge| matches!(merge.why, MergeReason::Idle { .. });
-        match (
-            self.splits.iter().any(splits_load),
-            self.merges.iter().any(merges_idle),
-        ) {
-            (true, true) => "WriteLoadUneven",
-            (true, false) => "WriteLoadHigh",
-            (false, true) => "WriteLoadLow",
-            (false, false) => "ShardCountOutOfRange",
-        }
-    }
-
-    /// The reason: one word, followed by details. At most `length` bytes.
-    pub fn reason(&self, length: usize) -> String {
-        let what = format!(
-            "{} to {} shards (write load of {:.2} shards, {:.1} % throttled)",
-            self.open_shards,
-            self.shards_after(),
-            self.load,
-            self.refused_share * 100.0
-        );
-        let splits = self.splits.iter().map(ToString::to_string);
-        let merges = self.merges.iter().map(ToString::to_string);
-        let mut text = format!("{}: {what}", self.trigger());
-        let mut left_out = 0;
-        for sentence in splits.chain(merges) {
-            // Leaves space for the final count.
-            if text.len() + sentence.len() + 32 <= length {
-                text = format!("{text}; {sentence}");
-            } else {
-                left_out += 1;
-            }
-        }
-        if left_out > 0 {
-            text = format!("{text}; and {left_out} more");
-        }
-        text
-    }
-}
-
-impl Split {
-    /// How many shards the split adds.
-    pub fn gain(&self) -> u32 {
-        u32::try_from(self.at.len()).unwrap_or(u32::MAX)
-    }
-
-    /// How many shards the split creates, including intermediate ones: each step splits one shard in two.
-    pub fn new_shards(&self) -> u32 {
-        self.gain().saturating_mul(2)
-    }
-
-    /// The parts of `range`, which must be the range of the shard.
-    pub fn parts(&self, range: HashKeyRange) -> Option<Vec<HashKeyRange>> {
-        super::history::parts(range, &self.at)
     }
 }
 
 impl Merge {
     /// How many shards the merge removes.
     pub fn loss(&self) -> u32 {
-        u32::try_from(self.at.len()).unwrap_or(u32::MAX)
+        count(self.at.len())
     }
 }
 
-impl fmt::Display for Split {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = self.at.len() + 1;
-        match self.why {
-            SplitReason::Load {
-                fast,
-                slow,
-                demand,
-                refused_share,
-                is_by_sketch,
-            } => {
-                write!(
-                    f,
-                    "{} split into {parts} ({}): load {fast:.2} of its limit over 15 s, {slow:.2} over 60 s, {:.0} % throttled, \
-                     {demand:.2} expected",
-                    self.shard,
-                    if is_by_sketch {
-                        "by load"
-                    } else {
-                        "evenly, because the load of its keys is unknown"
-                    },
-                    refused_share * 100.0,
-                )
-            }
-            SplitReason::Floor { floor } => {
-                write!(
-                    f,
-                    "{} split into {parts}: the minimum is {floor} shards",
-                    self.shard
-                )
-            }
+impl Move {
+    /// Gives adjacent `shards` the ascending `boundaries` between them.
+    pub(super) fn to(shards: &[&ShardLoad], boundaries: &[HashKey], why: MoveReason) -> Self {
+        let before: Vec<_> = shards.iter().skip(1).map(|it| it.range.start()).collect();
+        let without = |all: &[HashKey], others: &[HashKey]| {
+            let keys = all.iter().filter(|key| others.binary_search(key).is_err());
+            keys.copied().collect()
+        };
+        Self {
+            shards: shards.iter().map(|it| it.id).collect(),
+            added: without(boundaries, &before),
+            removed: without(&before, boundaries),
+            why,
         }
     }
-}
 
-impl fmt::Display for Merge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, shard) in self.shards.iter().enumerate() {
-            write!(f, "{}{shard}", if place == 0 { "" } else { " and " })?;
-        }
-        f.write_str(" merged: ")?;
-        match self.why {
-            MergeReason::Idle { sum, quiet_secs } => {
-                write!(
-                    f,
-                    "together {sum:.2} of the limit of one shard, low for {quiet_secs} s"
-                )
-            }
-            MergeReason::AboveMaximum { maximum } => write!(f, "the maximum is {maximum} shards"),
-        }
-    }
-}
-
-impl fmt::Display for Hold {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Paused => "paused by the annotation anabranch.dev/autoscaling-paused",
-            Self::Resharding => "another reshard is in progress",
-            Self::NoLimits => "the shards have no write limit, so their utilization is unknown",
-            Self::Unmeasured => {
-                "some shards have no recent metrics, and shards are not merged without them"
-            }
-        })
-    }
-}
-
-impl fmt::Display for Limit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::MaxShards(maximum) => {
-                write!(
-                    f,
-                    "maxShards is {maximum}: increase it to allow more shards"
-                )
-            }
-            Self::ScaleUpRate => {
-                f.write_str("behavior.scaleUp allows no more splits at the moment")
-            }
-            Self::Capacity(capacity) => write!(
-                f,
-                "the pods of the pool have capacity for {capacity} more shards (split shards count until their records expire): \
-                 increase maxReplicas or shardsPerPod of the ShardPool, or add nodes"
-            ),
-        }
-    }
-}
-
-impl fmt::Display for HotKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let load = self.load;
-        match self.key {
-            Some(key) => write!(
-                f,
-                "the partition key with hash {key} has a load of {load:.2} of the limit of a shard ({:.0} % of the load of {}): \
-                 splitting does not help, so spread its records over several partition keys",
-                self.share * 100.0,
-                self.shard
-            ),
-            None => write!(
-                f,
-                "{} has a load of {load:.2} of its limit, and its hash key range cannot be split further: spread its records over \
-                 more partition keys",
-                self.shard
-            ),
-        }
+    /// How many shards the move removes.
+    pub(super) fn loss(&self) -> u32 {
+        count(self.removed.len().saturating_sub(self.added.len()))
     }
 }

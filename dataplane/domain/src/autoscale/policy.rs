@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::plan::Minimum;
+use crate::load_meter::PEAK_WINDOW;
+
 /// The autoscaling settings of a stream.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
@@ -13,6 +16,8 @@ pub struct Policy {
     pub max_shards: u32,
     /// The minimum number of shards for the stream's warm throughput. Applies in addition to `min_shards`.
     pub warm_shards: u32,
+    /// The window of the schedule that raises the minimum now.
+    pub scheduled: Option<ScheduledMinimum>,
     /// The target load of a shard after a change, as a fraction of its limit.
     pub target: f64,
     /// Limits for splits.
@@ -25,6 +30,13 @@ pub struct Policy {
     pub fresh_within: Duration,
     /// Pauses the autoscaler.
     pub is_paused: bool,
+}
+
+/// A minimum for some time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScheduledMinimum {
+    pub name: String,
+    pub shards: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,13 +100,7 @@ pub enum SelectPolicy {
 
 impl Policy {
     /// Default stabilization window for merges.
-    pub const MERGE_WINDOW: Duration = Duration::from_mins(15);
-    /// Default rate of merges.
-    pub const MERGE_RATE: RatePolicy = RatePolicy {
-        unit: RateUnit::Percent,
-        value: 25,
-        period: Duration::from_secs(30),
-    };
+    pub const MERGE_WINDOW: Duration = Duration::from_hours(4);
     /// Default target load of a shard.
     pub const TARGET: f64 = 0.65;
 
@@ -105,15 +111,15 @@ impl Policy {
             min_shards,
             max_shards,
             warm_shards: 0,
+            scheduled: None,
             target: Self::TARGET,
             scale_up: ScalingRules::default(),
             scale_down: ScalingRules {
                 stabilization: Self::MERGE_WINDOW,
-                policies: vec![Self::MERGE_RATE],
-                select: SelectPolicy::Max,
+                ..ScalingRules::default()
             },
             hot_key: HotKeyPolicy::Isolate,
-            fresh_within: Duration::from_mins(1),
+            fresh_within: PEAK_WINDOW,
             is_paused: false,
         }
     }
@@ -122,7 +128,18 @@ impl Policy {
     pub fn floor(&self) -> u32 {
         self.min_shards
             .max(self.warm_shards)
+            .max(self.scheduled.as_ref().map_or(0, |it| it.shards))
             .clamp(1, self.max_shards.max(1))
+    }
+
+    /// The minimum, and where it comes from.
+    pub(super) fn minimum(&self) -> Minimum {
+        let others = self.min_shards.max(self.warm_shards);
+        let scheduled = self.scheduled.as_ref().filter(|it| it.shards > others);
+        Minimum {
+            shards: self.floor(),
+            window: scheduled.map(|it| it.name.clone()),
+        }
     }
 
     /// A shard above this load over 15 s will soon refuse records.

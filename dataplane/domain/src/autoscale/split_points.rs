@@ -1,8 +1,9 @@
 //! Selects the hash keys at which to split a shard, so that no part exceeds the target load.
 
 use super::hot_key;
+use super::loads::shards_for;
 use crate::load_sketch::LoadSketch;
-use crate::{HashKey, HashKeyRange};
+use crate::{HashKey, HashKeyRange, Timestamp};
 
 /// A part below this fraction of a shard's limit does not get its own shard.
 const NEGLIGIBLE: f64 = 0.03;
@@ -11,42 +12,48 @@ const NEGLIGIBLE: f64 = 0.03;
 const UNKNOWN_LOAD_SPAN_MIN: u128 = 1 << 88;
 
 /// The load to distribute, and the rules for it.
-pub(super) struct SplitRequest {
+pub struct SplitRequest {
     /// The load to plan for, as a fraction of the shard's limit.
-    pub(super) demand: f64,
+    pub demand: f64,
     /// The load that each part should have, as a fraction of a shard's limit.
-    pub(super) target: f64,
+    pub target: f64,
     /// Maximum number of parts.
-    pub(super) parts_max: u32,
+    pub parts_max: u32,
     /// Whether a hot key gets its own shard.
-    pub(super) isolates: bool,
+    pub isolates: bool,
 }
 
 impl SplitRequest {
     /// The number of parts that `load` needs.
     fn parts(&self, load: f64) -> u32 {
-        let parts = (load / self.target)
-            .ceil()
-            .clamp(1.0, f64::from(self.parts_max));
-        #[allow(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "between 1 and `parts_max`"
-        )]
-        let parts = parts as u32;
-        parts
+        shards_for(load / self.target).min(self.parts_max)
+    }
+}
+
+/// Where to split `range`. Empty if one key has all the load, or if the sketch has too few samples to tell yet.
+pub fn split_points(
+    range: HashKeyRange,
+    sketch: Option<&LoadSketch>,
+    request: &SplitRequest,
+    now: Timestamp,
+) -> Vec<HashKey> {
+    match sketch {
+        _ if request.parts_max < 2 => Vec::new(),
+        Some(sketch) if hot_key::is_telling(sketch, now) => by_sketch(sketch, request),
+        Some(sketch) if sketch.samples(now) < hot_key::SAMPLES_MIN => Vec::new(),
+        _ => without_sketch(range, request),
     }
 }
 
 /// Selects split points by the measured load distribution. Empty if a single key has all the load.
-pub(super) fn by_sketch(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
+fn by_sketch(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
     let mut hot = if request.isolates {
         hot_key::hot_keys(sketch, request.demand)
     } else {
         Vec::new()
     };
     if hot.is_empty() {
-        return sketch.cuts(request.parts(request.demand).max(2).min(request.parts_max));
+        return by_quantiles(sketch, request);
     }
     hot.sort_unstable();
     let mut cuts = Vec::new();
@@ -75,6 +82,21 @@ pub(super) fn by_sketch(sketch: &LoadSketch, request: &SplitRequest) -> Vec<Hash
     cuts.sort_unstable();
     cuts.dedup();
     cuts.truncate(request.parts_max.saturating_sub(1) as usize);
+    cuts
+}
+
+/// Parts of equal load. Beside a heavy key there may be none, and a cut there would only add an idle shard.
+fn by_quantiles(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
+    let mut cuts = sketch.cuts(request.parts(request.demand).max(2));
+    let mut below = 0.0;
+    cuts.retain(|cut| {
+        let rank = sketch.rank(*cut).estimate;
+        let is_useful = (rank - below).min(1.0 - rank) * request.demand >= NEGLIGIBLE;
+        if is_useful {
+            below = rank;
+        }
+        is_useful
+    });
     cuts
 }
 
@@ -124,7 +146,7 @@ fn run(
 }
 
 /// Even split points, for an unknown load distribution.
-pub(super) fn without_sketch(range: HashKeyRange, request: &SplitRequest) -> Vec<HashKey> {
+fn without_sketch(range: HashKeyRange, request: &SplitRequest) -> Vec<HashKey> {
     if range.span() < UNKNOWN_LOAD_SPAN_MIN {
         return Vec::new();
     }

@@ -1,156 +1,249 @@
-//! Splits overloaded shards, each at once into as many parts as it needs, and adds shards up to the minimum.
+//! Splits overloaded shards, each at once into as many parts as it will need.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::averages::Averages;
-use super::loads::{ShardLoad, StreamLoads};
-use super::plan::{HotKey, Plan, Split, SplitReason};
-use super::policy::{HotKeyPolicy, Policy, SelectPolicy};
-use super::split_points::{self, SplitRequest};
-use super::{Sketches, hot_key};
-use crate::{ShardId, Timestamp};
+use super::history::share;
+use super::loads::{ShardLoad, count, shards_for};
+use super::plan::{HotKey, Limit, Plan, Split, SplitReason};
+use super::policy::{HotKeyPolicy, SelectPolicy};
+use super::room::{Room, share_out};
+use super::shard_history::{Bursts, ShardHistory};
+use super::split_points::{SplitRequest, split_points};
+use super::{Inputs, Sketches, hot_key, rebalancing};
+use crate::load_sketch::LoadSketch;
+use crate::{HashKey, Timestamp};
 
-/// The minimum age of a shard for a split. Earlier readings reflect its start, not its load.
-const SPLIT_AGE_MIN: Duration = Duration::from_secs(8);
-/// Maximum number of parts of one split. It handles a tenfold increase at once, with four levels of splits. A part that
-/// is still overloaded is split again a few seconds later.
-pub(super) const PARTS_MAX: u32 = 16;
-/// From this fraction of the threshold on, the autoscaler requests a shard's sketch, so that it is available in time
-/// for the split.
-pub(super) const SKETCH_FROM: f64 = 0.8;
+/// Maximum number of parts of one split. A part that is still overloaded is split again a few seconds later.
+const PARTS_MAX: u32 = 16;
+/// A split provides for this multiple of the load, because a load that has grown usually goes on growing.
+const GROWTH: f64 = 1.5;
+/// Bursts cause a split if the stream throttles this fraction of its writes, …
+const THROTTLED_SHARE_MIN: f64 = 0.01;
+/// … or if the shard has throttled this many of them. Large records collide by chance, in any number of shards.
+const BURSTS_MIN: u32 = 3;
+/// A peak that is younger may still be growing.
+const PEAK_AGE_MIN: Duration = Duration::from_millis(500);
+/// A split for a consumer assumes at least this pace, because the consumer may be slow for a moment only.
+const PACE_MIN: f64 = 0.25;
 
-/// The splits that the load requires, before any limits.
-pub(super) struct ProposedSplits {
-    /// Most urgent first.
-    pub(super) splits: Vec<Split>,
-    pub(super) hot_keys: Vec<HotKey>,
+/// A shard that needs more parts.
+pub(super) struct Overload<'a> {
+    pub(super) shard: &'a ShardLoad,
+    history: &'a ShardHistory,
+    cause: Cause,
+    /// The load to distribute, in shards.
+    pub(super) demand: f64,
 }
 
-pub(super) fn by_load(
-    policy: &Policy,
-    loads: &StreamLoads,
-    sketches: &Sketches,
-    measured: &BTreeMap<ShardId, Averages>,
-    now: Timestamp,
-) -> ProposedSplits {
-    let mut over: Vec<_> = loads
-        .shards
-        .iter()
-        .filter_map(|shard| Some((shard, measured.get(&shard.id)?)))
-        .filter(|(shard, averages)| {
-            let since = averages.over_since.unwrap_or(Timestamp::MAX);
-            // The stabilization window starts with the first observation above the threshold.
-            since <= now
-                && now.saturating_since(since) >= policy.scale_up.stabilization
-                && now.saturating_since(shard.opened_at) >= SPLIT_AGE_MIN
-        })
-        .collect();
-    over.sort_by(|(_, one), (_, other)| other.demand().total_cmp(&one.demand()));
-    let mut proposed = ProposedSplits {
-        splits: Vec::new(),
-        hot_keys: Vec::new(),
-    };
-    for (shard, averages) in over {
-        let sketch = sketches.get(&shard.id).filter(|it| it.is_informed(now));
-        let hot = sketch.and_then(|it| hot_key::saturating_key(shard.id, it, averages.fast));
-        proposed.hot_keys.extend(hot);
-        let split = split(policy, shard, averages, sketches, PARTS_MAX, now);
-        match split {
-            Some(split) if policy.scale_up.select != SelectPolicy::Disabled => {
-                proposed.splits.push(split);
-            }
-            None if hot.is_none() && averages.fast > policy.split_above_fast() => {
-                let hot = hot_key::unsplittable_shard(shard.id, sketch, averages.fast);
-                proposed.hot_keys.push(hot);
-            }
-            // Splits are disabled, or the hot key was already reported.
-            Some(_) | None => {}
-        }
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Load,
+    /// The load is above the target. The shard is split with others, to save a reshard later.
+    NearLoad,
+    Bursts,
+    Consumer,
+}
+
+/// The shards to split, most urgent first.
+pub(super) fn overloads(inputs: Inputs<'_>) -> Vec<Overload<'_>> {
+    let shards = inputs.loads.shards.iter();
+    let shards = shards.filter_map(|shard| overload(inputs, shard, inputs.measured(shard)?));
+    let mut overloads: Vec<_> = shards.collect();
+    if overloads.iter().all(|it| it.cause == Cause::NearLoad) {
+        overloads.clear();
     }
-    proposed
+    overloads.sort_by(|one, other| other.demand.total_cmp(&one.demand));
+    overloads
 }
 
-/// Splits a shard into at most `parts_max` parts; `None` if that is impossible.
-fn split(
-    policy: &Policy,
-    shard: &ShardLoad,
-    averages: &Averages,
-    sketches: &Sketches,
-    parts_max: u32,
-    now: Timestamp,
-) -> Option<Split> {
-    if parts_max < 2 {
+fn overload<'a>(
+    inputs: Inputs<'a>,
+    shard: &'a ShardLoad,
+    history: &'a ShardHistory,
+) -> Option<Overload<'a>> {
+    let (policy, report) = (inputs.policy, history.report());
+    let stabilization = policy.scale_up.stabilization;
+    let is_stable = |since: Timestamp| inputs.now.saturating_since(since) >= stabilization;
+    let bursts = history.bursts.filter(|it| are_serious(inputs, it));
+    let load = history
+        .averages
+        .demand()
+        .max(bursts.map_or(0.0, |it| it.peak));
+    let is_slow = history.slow_reader_since.is_some_and(is_stable)
+        && inputs.history.consumers.are_helped_by_splits();
+    let for_consumer = 1.0 / report.reader_pace.max(PACE_MIN) / GROWTH;
+    let (cause, demand) = if history.over_since.is_some_and(is_stable) {
+        (Cause::Load, load)
+    } else if bursts.is_some() {
+        (Cause::Bursts, load)
+    } else if is_slow {
+        (Cause::Consumer, for_consumer)
+    } else if load > policy.target
+        && stabilization.is_zero()
+        && history
+            .reading
+            .is_some_and(|it| history.is_settled(it.at()))
+    {
+        (Cause::NearLoad, load)
+    } else {
         return None;
-    }
-    let request = SplitRequest {
-        demand: averages.demand(),
-        target: policy.target,
-        parts_max,
-        isolates: policy.hot_key == HotKeyPolicy::Isolate,
     };
-    let sketch = sketches
-        .get(&shard.id)
-        .filter(|it| it.is_informed(now) && it.range() == shard.range);
-    let at = match sketch {
-        Some(sketch) => split_points::by_sketch(sketch, &request),
-        None => split_points::without_sketch(shard.range, &request),
-    };
-    let why = SplitReason::Load {
-        fast: averages.fast,
-        slow: averages.slow,
-        demand: request.demand,
-        refused_share: averages.refused_share,
-        is_by_sketch: sketch.is_some(),
-    };
-    (!at.is_empty()).then_some(Split {
-        shard: shard.id,
-        at,
-        why,
+    // Of a step that has just begun, only a part has arrived. The next reading shows its height.
+    let has_just_begun = history.bursts.is_some_and(|it| it.count <= 1)
+        && report.peak_age_secs < PEAK_AGE_MIN.as_secs_f64()
+        && report.peak > 2.0 * (report.load - history.averages.slow);
+    (!has_just_begun).then_some(Overload {
+        shard,
+        history,
+        cause,
+        demand,
     })
 }
 
-/// Splits the shards with the widest ranges until the minimum number is reached, regardless of the load.
-pub(super) fn up_to_floor(
-    policy: &Policy,
-    loads: &StreamLoads,
-    sketches: &Sketches,
-    now: Timestamp,
-    plan: &mut Plan,
-) {
-    let floor = policy.floor();
-    plan.desired_shards = plan.desired_shards.max(floor);
-    let mut missing = floor.saturating_sub(plan.shards_after());
-    if missing == 0 {
+fn are_serious(inputs: Inputs<'_>, bursts: &Bursts) -> bool {
+    let lasted = bursts.last_at.saturating_since(bursts.first_at);
+    lasted >= inputs.policy.scale_up.stabilization
+        && (bursts.count >= BURSTS_MIN || inputs.history.throttled_share() >= THROTTLED_SHARE_MIN)
+}
+
+/// Adds the splits that the load requires to the plan, as far as there is room or room can be made.
+pub(super) fn split(inputs: Inputs<'_>, sketches: &Sketches, room: &mut Room, plan: &mut Plan) {
+    let mut wanted = Vec::new();
+    for overload in overloads(inputs) {
+        let parts = count(overload.cuts(inputs, sketches, PARTS_MAX).len()) + 1;
+        plan.hot_keys
+            .extend(overload.hot_key(inputs, sketches, parts));
+        if parts > 1 && inputs.policy.scale_up.select != SelectPolicy::Disabled {
+            wanted.push((overload, parts));
+        }
+    }
+    if plan.limited_by.is_none() && is_consumer_not_helped(inputs) {
+        plan.limited_by = Some(Limit::Consumer);
+    }
+    if wanted.iter().all(|(it, _)| it.cause == Cause::NearLoad) {
         return;
     }
-    let cut: Vec<_> = plan.splits.iter().map(|split| split.shard).collect();
-    let mut widest: Vec<_> = loads
-        .shards
+    // What is beyond this is a reserve. A limit that takes only the reserve is not reported.
+    let required = wanted.iter().filter(|(it, _)| it.cause != Cause::NearLoad);
+    let required = additional_shards(required, inputs.policy.target);
+    plan.desired_shards = plan.desired_shards.saturating_add(required);
+    plan.limited_by = room.limit_for_load(required).or(plan.limited_by);
+    let urgent = wanted.iter().filter(|(it, _)| it.throttles());
+    let urgent = additional_shards(urgent, rebalancing::LOAD_MAX);
+    if room.limit_for_minimum(urgent).is_some() {
+        let missing = urgent.saturating_sub(room.for_minimum());
+        let busy: Vec<_> = wanted.iter().map(|(it, _)| it.shard.id).collect();
+        rebalancing::make_room(inputs, &busy, missing, room, plan);
+    }
+    let claims: Vec<_> = wanted
         .iter()
-        .filter(|shard| !cut.contains(&shard.id))
+        .map(|(it, parts)| (it.demand, *parts))
         .collect();
-    widest.sort_by_key(|shard| std::cmp::Reverse(shard.range.span()));
-    let of_each = missing.div_ceil(u32::try_from(widest.len().max(1)).unwrap_or(u32::MAX));
-    for shard in widest {
-        let parts = of_each.min(missing) + 1;
-        let sketch = sketches
-            .get(&shard.id)
-            .filter(|it| it.is_informed(now) && it.range() == shard.range);
-        let by_load = sketch.map(|sketch| sketch.cuts(parts));
-        let at = by_load
-            .filter(|cuts| cuts.len() + 1 == parts as usize)
-            .unwrap_or_else(|| split_points::evenly(shard.range, parts));
-        missing = missing.saturating_sub(u32::try_from(at.len()).unwrap_or(u32::MAX));
+    for ((overload, _), parts) in wanted.iter().zip(share_out(&claims, room.for_load())) {
+        let at = overload.cuts(inputs, sketches, parts);
+        room.take(count(at.len()));
         if !at.is_empty() {
             plan.splits.push(Split {
-                shard: shard.id,
+                shard: overload.shard.id,
                 at,
-                why: SplitReason::Floor { floor },
+                why: overload.reason(inputs, sketches),
             });
         }
-        if missing == 0 {
-            break;
+    }
+    if plan.splits.is_empty() {
+        plan.merges.clear();
+        if room.limit_for_minimum(1).is_some() {
+            let throttling = wanted.iter().filter(|(it, _)| it.throttles());
+            let throttling: Vec<_> = throttling.map(|(it, _)| it.shard.id).collect();
+            rebalancing::spread(inputs, sketches, &throttling, plan);
+        }
+    }
+    plan.desired_shards = plan.desired_shards.max(plan.shards_after());
+}
+
+/// The shards to add so that no part has more than `load_max`. Each overload comes with its maximum number of parts.
+fn additional_shards<'a>(
+    overloads: impl Iterator<Item = &'a (Overload<'a>, u32)>,
+    load_max: f64,
+) -> u32 {
+    let parts = overloads.map(|(it, parts)| shards_for(it.demand / load_max).clamp(2, *parts));
+    parts.map(|parts| parts - 1).sum()
+}
+
+fn is_consumer_not_helped(inputs: Inputs<'_>) -> bool {
+    let mut shards = inputs.loads.shards.iter();
+    !inputs.history.consumers.are_helped_by_splits()
+        && shards.any(|it| {
+            inputs
+                .measured(it)
+                .is_some_and(|it| it.read_capacity().is_some())
+        })
+}
+
+impl Overload<'_> {
+    fn throttles(&self) -> bool {
+        self.cause == Cause::Bursts
+            || self.cause == Cause::Load && self.history.averages.fast > rebalancing::FULL
+    }
+
+    fn sketch<'s>(&self, sketches: &'s Sketches) -> Option<&'s LoadSketch> {
+        let sketch = sketches.get(&self.shard.id);
+        sketch.filter(|it| it.range() == self.shard.range)
+    }
+
+    /// Where to split the shard into at most `parts_max` parts. Empty if no split helps, or if that is not known yet.
+    fn cuts(&self, inputs: Inputs<'_>, sketches: &Sketches, parts_max: u32) -> Vec<HashKey> {
+        let sketch = self.sketch(sketches);
+        let is_one_key =
+            |sketch| hot_key::saturating_key(self.shard.id, sketch, self.demand).is_some();
+        // The next burst may have another key, so isolating this one could go on for ever.
+        if self.cause == Cause::Bursts && sketch.is_some_and(is_one_key) {
+            return Vec::new();
+        }
+        let request = SplitRequest {
+            demand: self.demand,
+            target: inputs.policy.target / GROWTH,
+            parts_max,
+            isolates: inputs.policy.hot_key == HotKeyPolicy::Isolate && self.cause != Cause::Bursts,
+        };
+        split_points(self.shard.range, sketch, &request, inputs.now)
+    }
+
+    /// The key that fills the shard, or the shard itself if it throttles and cannot be split into several `parts`.
+    fn hot_key(&self, inputs: Inputs<'_>, sketches: &Sketches, parts: u32) -> Option<HotKey> {
+        let sketch = self.sketch(sketches);
+        if !self.throttles() || sketch.is_some_and(|it| !hot_key::is_telling(it, inputs.now)) {
+            return None;
+        }
+        let load = match self.cause {
+            Cause::Bursts => self.demand,
+            _ => self.history.averages.fast,
+        };
+        let hot = sketch.and_then(|it| hot_key::saturating_key(self.shard.id, it, load));
+        hot.or_else(|| {
+            (parts == 1).then(|| hot_key::unsplittable_shard(self.shard.id, sketch, load))
+        })
+    }
+
+    fn reason(&self, inputs: Inputs<'_>, sketches: &Sketches) -> SplitReason {
+        let (report, averages) = (self.history.report(), self.history.averages);
+        match self.cause {
+            Cause::Load | Cause::NearLoad => SplitReason::Load {
+                fast: averages.fast,
+                slow: averages.slow,
+                demand: self.demand,
+                refused_share: share(report.throttled, report.accepted + report.throttled),
+                is_by_sketch: (self.sketch(sketches))
+                    .is_some_and(|it| hot_key::is_telling(it, inputs.now)),
+            },
+            Cause::Bursts => SplitReason::Bursts {
+                peak: report.peak,
+                slow: averages.slow,
+            },
+            Cause::Consumer => SplitReason::Consumer {
+                pace: report.reader_pace,
+                read: report.read,
+            },
         }
     }
 }

@@ -115,9 +115,14 @@ impl LoadSketch {
         self.buckets.total() * self.decay.factor_at(now)
     }
 
+    /// The number of additions, decayed to `now`.
+    pub fn samples(&self, now: Timestamp) -> f64 {
+        self.additions * self.decay.factor_at(now)
+    }
+
     /// Whether the sketch has enough recent additions to be reliable.
     pub fn is_informed(&self, now: Timestamp) -> bool {
-        self.additions * self.decay.factor_at(now) >= INFORMED_ADDITIONS
+        self.samples(now) >= INFORMED_ADDITIONS
     }
 
     /// The fraction of the load below `key`.

@@ -5,8 +5,11 @@ use std::collections::HashMap;
 
 use anabranch_domain::ShardId;
 use anabranch_domain::autoscale::{
-    History, Policy, Reading, ShardLoad, StreamLoads, WriteLimits, decide, shards_to_sketch,
+    Headroom, History, Policy, Reading, ShardLoad, StreamLoads, WriteLimits, decide,
+    shards_to_sketch,
 };
+
+use anabranch_domain::load_meter::LoadReport;
 
 use crate::stream::{SimulatedStream, at};
 
@@ -45,12 +48,15 @@ impl Anabranch {
         for shard in &stream.shards {
             let reading = before.get(&shard.id).and_then(|last| {
                 let secs = (second - last.at) as f64;
-                let rate = |now: f64, then: f64| (now - then) * BYTES_PER_SEC as f64 / secs;
-                let accepted = rate(shard.accepted, last.accepted);
-                let refused = rate(shard.refused, last.refused);
-                let records = 2_048.0;
-                let with_records = |bytes: f64| (bytes, bytes / records);
-                Reading::new(at(second), with_records(accepted), with_records(refused)).ok()
+                let accepted = (shard.accepted - last.accepted) / secs;
+                let throttled = (shard.refused - last.refused) / secs;
+                let report = LoadReport {
+                    load: accepted + throttled,
+                    accepted,
+                    throttled,
+                    ..LoadReport::IDLE
+                };
+                Reading::new(at(second), report).ok()
             });
             self.scraped.insert(
                 shard.id,
@@ -84,11 +90,11 @@ impl super::Policy for Anabranch {
                 records_per_sec: Some(1_000),
             },
             is_resharding: stream.is_resharding(),
-            capacity: None,
+            headroom: Headroom::default(),
         };
         let now = at(second);
         self.history.observe(&self.policy, &loads, now);
-        let wanted = shards_to_sketch(&self.policy, &loads, &self.history);
+        let wanted = shards_to_sketch(&self.policy, &loads, &self.history, now);
         let sketches = stream.shards.iter().filter(|it| wanted.contains(&it.id));
         let sketches = sketches.map(|shard| (shard.id, shard.sketch.clone()));
         let plan = decide(

@@ -42,7 +42,7 @@ pub use update_account_settings::UpdateAccountSettings;
 pub use update_shard_count::{ScaleStream, UpdateShardCount};
 
 use super::edit::CatalogEdit;
-use super::{ChangeError, Reshard, ReshardKind, ReshardStatus, Stream, StreamStatus};
+use super::{ChangeError, Reshard, ReshardKind, ReshardStatus, Snapshot, Stream, StreamStatus};
 use crate::quota::OPEN_SHARDS_MAX;
 use crate::{ConsumerName, StreamName, Timestamp};
 
@@ -166,12 +166,7 @@ fn begin_reshard(
 
 /// Checks the account's shard limit. An account above its limit may still remove shards.
 fn check_shard_limit(edit: &CatalogEdit, additional: u32) -> Result<(), ChangeError> {
-    let open = edit.snapshot.totals().open_shards;
-    let (open, limit) = match edit.limits().shards_per_account {
-        Some(limit) => (open, limit),
-        // No other limit keeps several streams from growing to the maximum at the same time.
-        None => (open + planned_shards(edit), OPEN_SHARDS_MAX),
-    };
+    let (open, limit) = shards_and_limit(&edit.snapshot);
     if additional > 0 && open + u64::from(additional) > u64::from(limit) {
         return Err(ChangeError::ShardLimit {
             open,
@@ -182,12 +177,39 @@ fn check_shard_limit(edit: &CatalogEdit, additional: u32) -> Result<(), ChangeEr
     Ok(())
 }
 
-/// The shards that running reshards have yet to add.
-fn planned_shards(edit: &CatalogEdit) -> u64 {
-    let streams = edit.snapshot.streams.values();
+/// The shards that count towards the account's limit, and that limit.
+fn shards_and_limit(snapshot: &Snapshot) -> (u64, u32) {
+    let open = snapshot.totals().open_shards;
+    match snapshot.limits.shards_per_account {
+        Some(limit) => (open + planned_shards(snapshot, false), limit),
+        // No other limit keeps several streams from growing to the maximum at the same time.
+        None => (open + planned_shards(snapshot, true), OPEN_SHARDS_MAX),
+    }
+}
+
+impl Snapshot {
+    /// How many more open shards the account may have.
+    pub fn shards_left(&self) -> u32 {
+        let (open, limit) = shards_and_limit(self);
+        limit.saturating_sub(u32::try_from(open).unwrap_or(u32::MAX))
+    }
+}
+
+/// The shards that running reshards have yet to add. AWS's limit does not count those of `UpdateShardCount`.
+fn planned_shards(snapshot: &Snapshot, counts_uniform: bool) -> u64 {
+    let streams = snapshot.streams.values();
     let updating = streams.filter(|stream| stream.status == StreamStatus::Updating);
-    let planned = updating.filter_map(|stream| match stream.running_reshard()?.kind {
-        ReshardKind::Uniform { target } => target.checked_sub(stream.open_shard_count()),
+    let planned = updating.filter_map(|stream| match &stream.running_reshard()?.kind {
+        ReshardKind::Uniform { target } if counts_uniform => {
+            target.checked_sub(stream.open_shard_count())
+        }
+        ReshardKind::Boundaries { added, removed } => {
+            let before = stream.running_reshard()?.shard_count_before as usize;
+            let target = (before + added.len()).checked_sub(removed.len())?;
+            u32::try_from(target)
+                .ok()?
+                .checked_sub(stream.open_shard_count())
+        }
         _ => None,
     });
     planned.map(u64::from).sum()

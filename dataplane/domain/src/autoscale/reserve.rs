@@ -1,0 +1,130 @@
+//! The minimum as a reserve: with a minimum of `n` shards, no shard has more than one `n`th of the hash keys. The stream
+//! then takes `n` shards' worth of evenly spread keys.
+
+use std::num::NonZeroU32;
+
+use super::loads::{ShardLoad, count, shards_for, width};
+use super::plan::{Move, MoveReason, Plan, Split, SplitReason};
+use super::room::{Room, share_out};
+use super::shard_history::Usage;
+use super::{Inputs, merging, split_points};
+use crate::quota::CHANGED_BOUNDARIES_MAX;
+use crate::{HashKey, HashKeyRange};
+
+/// A shard may be this much wider than its part, because even boundaries are rounded.
+const TOLERANCE: f64 = 0.01;
+
+/// The widest shard that keeps the reserve, as a fraction of all hash keys.
+pub(super) fn width_max(inputs: Inputs<'_>) -> f64 {
+    (1.0 + TOLERANCE) / f64::from(inputs.policy.floor())
+}
+
+/// Adds splits of the shards that are too wide to the plan.
+pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
+    let (floor, width_max) = (inputs.policy.floor(), width_max(inputs));
+    plan.desired_shards = plan.desired_shards.max(floor);
+    let missing = floor.saturating_sub(plan.shards_after());
+    let changed = plan.changed_shards();
+    let shards = inputs.loads.shards.iter();
+    let wide = shards.filter(|it| width(it.range) > width_max && !changed.contains(&it.id));
+    let wide: Vec<_> = wide.collect();
+    let claims = wide.iter().map(|it| width(it.range));
+    let parts = |width: f64| shards_for(width * f64::from(floor) - TOLERANCE).max(2);
+    let claims: Vec<_> = claims.map(|it| (it, parts(it))).collect();
+    let more: u32 = claims.iter().map(|(_, parts)| parts - 1).sum();
+    plan.limited_by = plan.limited_by.or(room.limit_for_minimum(missing));
+    // Even parts of each shard would be more than the minimum.
+    if plan.is_empty() && (1..more).contains(&missing) && missing <= room.for_minimum() {
+        let past = inputs.now.minus(inputs.policy.scale_down.stabilization);
+        let usage = |shard: &ShardLoad| Some(inputs.measured(shard)?.usage_since(past));
+        let even = inputs
+            .may_remove_boundaries()
+            .then(|| even_shards(inputs, floor, usage));
+        if let Some(even) = even.flatten() {
+            return plan.moves.push(even);
+        }
+    }
+    // The last 1 % of a large minimum.
+    let (wide, claims) = if more == 0 && plan.is_empty() {
+        widest(inputs, missing)
+    } else {
+        (wide, claims)
+    };
+    let will_fit = room.limit_for_minimum(more).is_none();
+    let shares = share_out(&claims, room.for_minimum());
+    for ((shard, (_, wanted)), parts) in wide.iter().zip(&claims).zip(shares) {
+        // If the next plans add the rest, this one takes some of the final boundaries.
+        let at = split_points::evenly(shard.range, if will_fit { *wanted } else { parts });
+        let at = evenly_selected(&at, parts as usize - 1);
+        room.take(count(at.len()));
+        if !at.is_empty() {
+            plan.splits.push(Split {
+                shard: shard.id,
+                at,
+                why: SplitReason::Floor(inputs.policy.minimum()),
+            });
+        }
+    }
+    plan.desired_shards = plan.desired_shards.max(plan.shards_after());
+}
+
+/// Up to `number` of the split points.
+fn evenly_selected(cuts: &[HashKey], number: usize) -> Vec<HashKey> {
+    let number = number.min(cuts.len());
+    let indexes = (1..=number).map(|index| index * (cuts.len() + 1) / (number + 1) - 1);
+    indexes.map(|index| cuts[index]).collect()
+}
+
+/// The `number` widest shards, each with a claim of two parts.
+fn widest(inputs: Inputs<'_>, number: u32) -> (Vec<&ShardLoad>, Vec<(f64, u32)>) {
+    if number == 0 {
+        return (Vec::new(), Vec::new());
+    }
+    let mut shards: Vec<_> = inputs.loads.shards.iter().collect();
+    shards.sort_by_key(|it| std::cmp::Reverse(it.range.span()));
+    shards.truncate(number as usize);
+    let claims = shards.iter().map(|it| (width(it.range), 2)).collect();
+    (shards, claims)
+}
+
+/// Whether `key` is a boundary of the minimum's even shards. Merges keep these, so that they can end at the minimum.
+pub(super) fn is_even_boundary(key: HashKey, shards: u32) -> bool {
+    let below = HashKeyRange::new(HashKey::MIN, key).map_or(0.0, width);
+    let position = below * f64::from(shards);
+    (1.0..f64::from(shards)).contains(&position.round())
+        && (position - position.round()).abs() < TOLERANCE / 1_000.0
+}
+
+/// Replaces all shards by `number` even ones. `None` if one of them could get too much load, or if the catalog does not
+/// take that many changes at once.
+pub(super) fn even_shards(
+    inputs: Inputs<'_>,
+    number: u32,
+    usage: impl Fn(&ShardLoad) -> Option<Usage>,
+) -> Option<Move> {
+    let shards = &inputs.loads.shards;
+    let parts = HashKeyRange::ALL.even_split(NonZeroU32::new(number)?)?;
+    let containing = |key: HashKey| shards.partition_point(|it| it.range.end() < key);
+    let cuts = parts.iter().skip(1).map(|part| {
+        let near = shards[containing(part.start())..].iter().take(2);
+        let distance = |key: &HashKey| key.value().abs_diff(part.start().value());
+        let mut near = near.map(|it| it.range.start());
+        near.find(|key| distance(key) < part.span() / 100_000)
+            .unwrap_or(part.start())
+    });
+    let cuts: Vec<_> = cuts.collect();
+    let starts = std::iter::once(HashKey::MIN).chain(cuts.iter().copied());
+    let ends = cuts.iter().filter_map(|it| it.predecessor());
+    for (start, end) in starts.zip(ends.chain([HashKey::MAX])) {
+        // All load of a shard may be in the part of it that the new shard gets.
+        let sources = &shards[containing(start)..=containing(end)];
+        let mut usages = sources.iter().map(&usage);
+        let sum = usages.try_fold(Usage::default(), |sum, it| Some(sum.plus(it?)));
+        if sources.len() > 1 && !merging::fits(inputs, sum?) {
+            return None;
+        }
+    }
+    let why = MoveReason::Floor(inputs.policy.minimum());
+    let even = Move::to(&shards.iter().collect::<Vec<_>>(), &cuts, why);
+    (even.added.len() + even.removed.len() <= CHANGED_BOUNDARIES_MAX).then_some(even)
+}

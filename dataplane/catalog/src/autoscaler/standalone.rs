@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
-    PersistSchedule, ScalingAction, ScalingDecision, ScalingReport, ScalingTarget,
+    ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingReport, ScalingTarget,
     StreamAutoscaler, headroom, policy,
 };
 use crate::Catalog;
@@ -40,6 +40,7 @@ pub struct Autoscaler {
     state_cache: StateCache,
     persist_schedule: PersistSchedule,
     shards: Arc<dyn ShardTuning>,
+    lags: Arc<ConsumerLags>,
     streams: HashMap<StreamUid, StreamAutoscaler>,
     /// Streams with a hot key that is already logged.
     logged_hot_keys: HashSet<StreamUid>,
@@ -72,10 +73,17 @@ impl Autoscaler {
             state_cache,
             persist_schedule: PersistSchedule::new(PERSIST_INTERVAL, now),
             shards,
+            lags: Arc::default(),
             streams: streams.collect(),
             logged_hot_keys: HashSet::new(),
             logged_dry_runs: HashMap::new(),
         }
+    }
+
+    /// Merges no shards while one of these lags grows.
+    #[must_use]
+    pub fn with_lags(self, lags: Arc<ConsumerLags>) -> Self {
+        Self { lags, ..self }
     }
 
     /// Runs until `stop` is cancelled, then persists the histories.
@@ -100,6 +108,7 @@ impl Autoscaler {
             .filter_map(|stream| self.target(&snapshot, stream))
             .collect();
         self.retain(&targets);
+        self.observe_lags(&targets);
         let mut has_change = false;
         for target in &mut targets {
             let now = self.clock.now();
@@ -124,6 +133,17 @@ impl Autoscaler {
             .should_persist(has_change, self.clock.now())
         {
             self.persist();
+        }
+    }
+
+    fn observe_lags(&mut self, targets: &[ScalingTarget<'_>]) {
+        let Some(mut lags) = self.lags.take_new() else {
+            return;
+        };
+        for target in targets {
+            let lags = lags.remove(&target.stream.name).unwrap_or_default();
+            let autoscaler = self.streams.entry(target.stream.uid).or_default();
+            autoscaler.observe_lags(lags, self.clock.now());
         }
     }
 

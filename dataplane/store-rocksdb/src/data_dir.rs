@@ -5,6 +5,7 @@
 //! DIR/FORMAT   "anabranch data 2\nuid <32 hexadecimal digits>\n", replaced atomically, and only by `migration`
 //! DIR/SYNCED   empty; its modification time is that of the last sync (`fsync_probe`)
 //! DIR/log/     the log
+//! DIR/filled/  what the index knew about segments that a repair has filled (`filled`)
 //! DIR/rocks/   RocksDB's own files
 //! ```
 

@@ -7,28 +7,32 @@ use rocksdb::WriteBatch;
 use tracing::info;
 
 use crate::data_dir::DataDir;
+use crate::filled::{Filled, Source};
 use crate::index::{add_operations, count_entries, position, ranges};
 use crate::open::Database;
 use crate::options::RocksOptions;
 use crate::segments::contents::Contents;
 use crate::segments::files::OpenSegments;
-use crate::segments::frame::Frame;
-use crate::segments::reader::visit_frames;
 use crate::tuning::INDEX_BYTES_MAX;
 
 /// Fails if [`rebuild`] would. Changes nothing.
 pub(crate) fn check(
     database: &Database,
     segments: &OpenSegments,
+    filled: &Filled,
     directory: u128,
     options: &RocksOptions,
 ) -> Result<(), StoreError> {
     let mut contents = Contents::default();
-    let mut count = |frame: &Frame| {
-        count_entries(frame, &mut contents);
+    let mut count = |source: Source<'_>| {
+        match source {
+            Source::Frame(frame) => count_entries(frame, &mut contents),
+            // The size has no effect here.
+            Source::Kept { segment, key, .. } => contents.add(segment, key, 1),
+        }
         options.check_cancelled()
     };
-    visit_frames(segments, directory, position(database)?, &mut count)?;
+    filled.visit_log(segments, directory, position(database)?, &mut count)?;
     match ranges(database)?.and_then(|ranges| contents.missing(&ranges)) {
         None => Ok(()),
         entry => Err(StoreError::Corrupt {
@@ -52,9 +56,16 @@ pub(crate) fn rebuild(
     Database::mark(&path)?;
     let database = Database::open_without_index(&path, options)?;
     let mut unflushed_bytes = 0;
-    let mut add = |frame: &Frame| {
+    let mut add = |source: Source<'_>| {
         let mut batch = WriteBatch::default();
-        add_operations(&mut batch, &database, frame, segments, &[Family::Log])?;
+        match source {
+            Source::Frame(frame) => {
+                add_operations(&mut batch, &database, frame, segments, &[Family::Log])?
+            }
+            Source::Kept { key, stored, .. } => {
+                batch.put_cf(database.family(Family::Log), key, stored)
+            }
+        }
         unflushed_bytes += batch.size_in_bytes() as u64;
         database.write(batch)?;
         if unflushed_bytes >= INDEX_BYTES_MAX {
@@ -64,7 +75,7 @@ pub(crate) fn rebuild(
         options.check_cancelled()
     };
     let directory = data_dir.uid().to_bits();
-    visit_frames(segments, directory, position(&database)?, &mut add)?;
+    Filled::of(data_dir.path()).visit_log(segments, directory, position(&database)?, &mut add)?;
     if let Some(ranges) = ranges(&database)? {
         // Released segments had some of the deletions.
         let mut batch = WriteBatch::default();

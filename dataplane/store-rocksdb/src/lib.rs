@@ -10,6 +10,7 @@
 mod commit_thread;
 mod data_dir;
 mod fault;
+mod filled;
 mod fsync_probe;
 #[cfg(test)]
 mod fuzz_test;

@@ -331,6 +331,33 @@ fn a_lost_old_segment_stops_the_start_until_a_repair_accepts_the_loss() {
 }
 
 #[test]
+fn an_index_is_built_again_after_a_repair_has_filled_a_segment() {
+    let used = Used::new();
+    let segment = segment_with_old_entries(&used);
+    let name = segment.strip_prefix(used.dir.path()).expect("below it");
+    for how in ["shortened", "missing"] {
+        let copy = used.copy();
+        let dir = copy.path();
+        damage(&dir.join(name), how);
+        repair(dir, &small_segments()).expect(how);
+        let before = check(dir).expect(how);
+        assert!(before.damaged > 0, "{how}");
+        let is_unchanged = || {
+            let after = check(dir).expect(how);
+            after.whole == before.whole && after.damaged == before.damaged
+        };
+        damage(&tables(dir, Family::Log)[0], "missing");
+        assert!(is_unchanged(), "{how}");
+        drop(start(dir).expect(how));
+        assert!(is_unchanged(), "{how}");
+        // The intact file still helps.
+        fs::copy(&segment, dir.join(name)).expect("copied");
+        let store = start(dir).expect(how);
+        assert!(content(&store).expect("readable") == used.content, "{how}");
+    }
+}
+
+#[test]
 fn segments_without_a_format_file_are_not_taken_for_a_new_directory() {
     let used = Used::new();
     let dir = used.dir.path();

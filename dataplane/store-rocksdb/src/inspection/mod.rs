@@ -143,7 +143,7 @@ impl Inspection {
     /// Fails if [`Inspection::open`] would, because a segment with records is lost.
     pub fn check_segments(&self) -> Result<(), StoreError> {
         match &self.found {
-            Found::Current(survey) => survey.lost_segments().next().map_or(Ok(()), Err),
+            Found::Current(survey) => survey.check_segments(),
             Found::One(_) | Found::Switching => Ok(()),
         }
     }
@@ -166,9 +166,7 @@ impl Inspection {
                 survey(&data_dir, &data_dir.rocks_path(), &options)?
             }
         };
-        if let Some(lost) = survey.lost_segments().next() {
-            return Err(lost);
-        }
+        survey.check_segments()?;
         if let Some(damage) = &survey.index_damage {
             warn!(%damage, "the index of the log is damaged");
         }

@@ -59,7 +59,7 @@ pub fn repair(dir: &Path, options: &RocksOptions) -> Result<Vec<String>, StoreEr
                 changes.push("removed the invalid end of the manifest".to_owned());
             }
             for number in std::mem::take(&mut current.lost) {
-                current.files.fill(number)?;
+                current.fill(number)?;
                 let file = current.files.path(number);
                 changes.push(format!(
                     "filled the lost part of {} with zeros",

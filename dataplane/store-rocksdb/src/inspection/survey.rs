@@ -12,13 +12,14 @@ use bytes::Bytes;
 use super::{Finding, SmallValues, VisitEntry};
 use crate::data_dir::DataDir;
 use crate::fault::{damaged_value, io_error};
-use crate::index::{Index, Replay, pointer_of, position};
+use crate::filled::{Filled, Source};
+use crate::index::{Index, Replay, decode_pointer, pointer_of, position};
 use crate::manifest::{self, Manifest};
 use crate::open::Database;
 use crate::options::RocksOptions;
 use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
-use crate::segments::reader::{read_value, visit_frames};
+use crate::segments::reader::read_value;
 use crate::view::View;
 use crate::{index_rebuild, read};
 
@@ -36,6 +37,7 @@ pub(crate) struct Survey {
     /// After `database`, which has its files open.
     view: Option<View>,
     directory: u128,
+    filled: Filled,
 }
 
 impl Survey {
@@ -79,6 +81,7 @@ impl Survey {
                 database,
                 view,
                 directory,
+                filled: Filled::of(data_dir.path()),
             };
             survey.read_small_values()?;
             let found = index_damage.map_or_else(|| survey.find_lost_segments(), Err);
@@ -181,7 +184,13 @@ impl Survey {
     ) -> Result<(), StoreError> {
         match (read, &self.database) {
             (Err(damage @ StoreError::Corrupt { .. }), Some(database)) => {
-                index_rebuild::check(database, &self.files.segments(), self.directory, options)?;
+                index_rebuild::check(
+                    database,
+                    &self.files.segments(),
+                    &self.filled,
+                    self.directory,
+                    options,
+                )?;
                 self.index_damage = Some(damage);
                 Ok(())
             }
@@ -198,8 +207,25 @@ impl Survey {
         self.note_index_damage(read, options)
     }
 
+    /// Accepts the loss of a segment.
+    pub(super) fn fill(&self, segment: u64) -> Result<(), StoreError> {
+        if let Some(database) = self
+            .database
+            .as_ref()
+            .filter(|_| self.index_damage.is_none())
+        {
+            self.filled.keep(database, segment)?;
+        }
+        self.files.fill(segment)
+    }
+
+    /// Fails if a segment with records is lost.
+    pub(super) fn check_segments(&self) -> Result<(), StoreError> {
+        self.lost_segments().next().map_or(Ok(()), Err)
+    }
+
     /// One error for each segment that is missing or too short.
-    pub(super) fn lost_segments(&self) -> impl Iterator<Item = StoreError> {
+    fn lost_segments(&self) -> impl Iterator<Item = StoreError> {
         self.lost.iter().map(|number| {
             let is_there = self.files.segments().contains_key(number);
             let fault = if is_there { "is too short" } else { "is missing" };
@@ -272,32 +298,35 @@ impl Survey {
                         take(key, &|| read_value(&segments, Family::Log, key, *value))
                     })
                 };
-                visit_frames(
-                    &segments,
-                    self.directory,
-                    self.replay.flushed,
-                    &mut |frame| {
-                        for operation in frame.operations() {
-                            if let StoredOperation::Put {
-                                family: Family::Log,
-                                key,
-                                value,
-                            } = operation
-                                && contents.segment_of(key) == Some(value.position.segment)
-                                && !changes.entries.contains_key(key)
-                            {
-                                let any = entries.values().next();
-                                if any
-                                    .is_some_and(|it| it.position.segment != value.position.segment)
-                                {
-                                    take_all(std::mem::take(&mut entries))?;
-                                }
-                                entries.insert(key.to_vec(), value);
-                            }
+                let mut add = |key: &[u8], value: ValuePointer| {
+                    let segment = value.position.segment;
+                    if contents.segment_of(key) == Some(segment)
+                        && !changes.entries.contains_key(key)
+                    {
+                        let any = entries.values().next();
+                        if any.is_some_and(|it| it.position.segment != segment) {
+                            take_all(std::mem::take(&mut entries))?;
                         }
-                        Ok(())
-                    },
-                )?;
+                        entries.insert(key.to_vec(), value);
+                    }
+                    Ok(())
+                };
+                let mut visit = |source: Source<'_>| match source {
+                    Source::Frame(frame) => frame.operations().try_for_each(|it| match it {
+                        StoredOperation::Put {
+                            family: Family::Log,
+                            key,
+                            value,
+                        } => add(key, value),
+                        _ => Ok(()),
+                    }),
+                    Source::Kept { key, stored, .. } => {
+                        decode_pointer(stored).map_or(Ok(()), |(value, _)| add(key, value))
+                    }
+                };
+                let end = self.replay.flushed;
+                self.filled
+                    .visit_log(&segments, self.directory, end, &mut visit)?;
                 take_all(entries)?;
             }
         }

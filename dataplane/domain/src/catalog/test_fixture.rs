@@ -204,8 +204,8 @@ impl Catalog {
     /// Recomputes the invariants that must hold after every change.
     fn check_invariants(&self) {
         let mut totals = Totals::default();
-        let streams = self.snapshot.streams.values();
-        for stream in streams.filter(|stream| !stream.name.is_internal()) {
+        for stream in self.snapshot.streams.values() {
+            let before = totals;
             let routable = stream
                 .shards
                 .values()
@@ -226,6 +226,10 @@ impl Catalog {
                 totals.open_shards += stream.shards.len() as u64;
             }
             totals.on_demand_streams += u32::from(stream.mode == StreamMode::OnDemand);
+            if stream.name.is_internal() {
+                // No quota counts it.
+                totals = before;
+            }
             check_lineage(stream);
         }
         assert_eq!(self.snapshot.totals(), totals);

@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError
 
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
-from harness.nightly import NIGHTLY
+from harness.damage import overwrite
 from harness.server import Server, binary
 
 FIRST = "shardId-000000000000"
@@ -193,7 +193,7 @@ def test_a_start_that_is_killed_after_any_write_is_continued(server):
     assert follow(kinesis, k.iterator(kinesis, STREAM)) == [b"kept", b"new"]
 
 
-@pytest.mark.skipif(not NIGHTLY, reason="waits until the lease of the pipe expires")
+@pytest.mark.nightly
 def test_quotas_manifests_tables_and_pipes_are_no_obstacle(server):
     manifests = server.scratch / "manifests"
     manifests.mkdir()
@@ -267,26 +267,67 @@ def test_a_backup_that_no_server_would_open_is_not_copied(server):
 
 
 def test_a_damaged_shard_is_reported_and_replaced_and_ends_once_it_is_repaired(server):
-    def overwrite(old: bytes, new: bytes) -> None:
-        for path in (server.data_dir / "log").iterdir():
-            if (offset := path.read_bytes().find(old)) >= 0:
-                with path.open("r+b") as file:
-                    file.seek(offset)
-                    file.write(new)
-
     kinesis = create(server)
     put(kinesis, b"intact")
     # A start replays the last write, and refuses the directory if that is damaged.
     put(kinesis, b"last")
     server.stop()
-    overwrite(b"intact", b"broken")
+    overwrite(server, b"intact", b"broken")
     backup, server.data_dir = server.data_dir, server.scratch / "restored"
     done = restore(backup, server.data_dir)
     assert (done.returncode, "1 are damaged" in done.stdout) == (3, True), done.stderr
     kinesis = k.client(server.start())
     assert follow(kinesis, k.iterator(kinesis, STREAM, put(kinesis, b"new")["ShardId"])) == [b"new"]
     server.stop()
-    overwrite(b"broken", b"intact")
+    overwrite(server, b"broken", b"intact")
     kinesis = k.client(server.start())
     assert follow(kinesis, k.iterator(kinesis, STREAM)) == [b"intact", b"last", b"new"]
     assert not (server.data_dir / "RESTORED").exists()
+
+
+def test_a_log_that_cannot_be_closed_costs_no_younger_stream_its_shards(server, new_stream):
+    kinesis = create(server)
+    put(kinesis, b"intact")
+    # A start replays the last write, and refuses the directory if that is damaged.
+    new_stream(server, 1)
+    server.stop()
+    overwrite(server, b"intact", b"broken")
+    backup, server.data_dir = server.data_dir, server.scratch / "restored"
+    assert restore(backup, server.data_dir).returncode == 3
+    younger = new_stream(server.start(), 1)
+    assert len(k.shards(k.client(server.restart()), younger)) == 1
+    assert (server.data_dir / "RESTORED").exists()
+    server.stop()
+    overwrite(server, b"broken", b"intact")
+    kinesis = k.client(server.start())
+    put(kinesis, b"new")
+    assert follow(kinesis, k.iterator(kinesis, STREAM)) == [b"intact", b"new"]
+    assert not (server.data_dir / "RESTORED").exists()
+
+
+def test_a_backup_without_the_keys_of_its_records_is_restored_with_a_warning(server):
+    kinesis = create(server)
+    kinesis.start_stream_encryption(StreamName=STREAM, EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    k.wait_active(kinesis, STREAM)
+    put(kinesis, b"secret")
+    backup = back_up(server)
+    assert "key file" not in restore(backup, server.scratch / "whole").stdout
+    (backup / "encryption-keys.yaml").unlink()
+    done = restore(backup, server.scratch / "restored")
+    assert (done.returncode, "no key file" in done.stdout, STREAM in done.stdout) == (0, True, True), done.stdout
+
+
+def test_tail_says_that_its_consumer_is_lost(server):
+    create(server)
+    backup, output = back_up(server), server.scratch / "output"
+    put(k.client(server.start()), b"lost")
+    command = [binary(), "tail", STREAM, "--from", "trim-horizon", "--fan-out", "audit", "--endpoint-url", server.endpoint]
+    with output.open("wb") as file, subprocess.Popen(command, stdout=file, stderr=subprocess.PIPE, text=True, env={}) as tail:
+        try:
+            k.eventually(output.read_bytes, seconds=20, what="the record")
+            move_to_restored(server, backup)
+            server.start()
+            said = tail.communicate(timeout=30)[1]
+        finally:
+            tail.kill()
+    assert tail.returncode == 1 and "SubscribeToShard" in said and "register it again" in said, said

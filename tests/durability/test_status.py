@@ -6,8 +6,11 @@ import base64
 import os
 import subprocess
 
+import pytest
+
 from harness import kinesis as k
 from harness.console import Console
+from harness.damage import overwrite
 from harness.server import Server, binary
 
 SHARD = "shardId-000000000000"
@@ -62,16 +65,26 @@ def test_a_missing_key_in_the_middle_of_a_log_is_found_by_a_read_and_by_the_disk
         put(server, stream, b"data")
         encrypt(server, stream, is_encrypted)
     put(server, stream, b"data")
-    (server.data_dir / "encryption-keys.yaml").write_text(f"default: {new_key()}")
+    keys = server.data_dir / "encryption-keys.yaml"
+    intact = keys.read_text()
+    keys.write_text(f"default: {new_key()}")
     with k.refused("InternalFailure"):
         read(server.restart(), stream)
     assert "lacks their key" in problems(server, stream)[0]
+    server.stop()
+    assert "lacks their key" in problems(server.start(), stream)[0]
+    server.stop()
+    keys.write_text(intact)
+    assert problems(server.start(), stream) == []
+    server.stop()
+    keys.write_text(f"default: {new_key()}")
     server.extra_args.append("--scrub-interval=1s")
-    server.restart()
+    server.start()
     assert "lacks their key" in k.eventually(lambda: problems(server, stream), what="the missing key")[0]
 
 
-def test_after_a_repair_a_shard_accepts_puts_or_the_status_says_why_not(server, new_stream):
+@pytest.mark.parametrize("rebuilds_index", [False, True])
+def test_after_a_repair_a_shard_accepts_puts_or_the_status_says_why_not(server, new_stream, rebuilds_index):
     quiet, busy, empty = new_stream(server.start(), 1), new_stream(server, 1), new_stream(server, 1)
     put(server, quiet, b"lost")
     # The fifth record is in the second segment.
@@ -79,6 +92,8 @@ def test_after_a_repair_a_shard_accepts_puts_or_the_status_says_why_not(server, 
     server.stop()
     (server.data_dir / "log/0000000000000000.segment").unlink()
     assert subprocess.run([binary(), "check", server.data_dir, "--repair"], capture_output=True, timeout=60).returncode == 3
+    if rebuilds_index:
+        (server.data_dir / "rocks/INDEX_DAMAGED").touch()
 
     kinesis = k.client(server.start())
     k.eventually(lambda: problems(server, busy), what="the damage, before any read")
@@ -102,3 +117,61 @@ def test_after_a_repair_a_shard_accepts_puts_or_the_status_says_why_not(server, 
     k.wait_active(kinesis, quiet)
     put(server, quiet, b"again")
     assert problems(server, quiet) == []
+
+
+def test_damage_in_the_middle_of_a_log_shows_after_a_restart_until_it_is_repaired(server, new_stream):
+    stream = new_stream(server.start(), 1)
+    for data in (b"first", b"intact", *[b"later"] * 3):
+        put(server, stream, data)
+    server.stop()
+    overwrite(server, b"intact", b"broken")
+    with k.refused("InternalFailure"):
+        read(server.start(), stream)
+    for end in (server.stop, server.kill):
+        end()
+        assert "Damaged records cannot be read" in "".join(problems(server.start(), stream))
+    server.stop()
+    overwrite(server, b"broken", b"intact")
+    assert problems(server.start(), stream) == []
+
+
+def test_damage_in_the_log_of_the_tables_shows_on_every_stream(server, new_stream):
+    stream, tables = new_stream(server.start(), 1), k.client(server, "dynamodb")
+    tables.create_table(
+        TableName="leases",
+        BillingMode="PAY_PER_REQUEST",
+        KeySchema=[{"AttributeName": "key", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
+    )
+    for key in ("a", "b", "c"):
+        tables.put_item(TableName="leases", Item={"key": {"S": key}, "owner": {"S": f"intact-{key}"}})
+    server.stop()
+    overwrite(server, b"intact-a", b"broken-a")
+    (listed,) = Console(server.start()).call("ListStreamStatus")["Streams"]
+    assert listed["Health"]["Text"].startswith("Lease tables and pipes: Damaged records"), listed
+    assert listed["HasUnknownLag"]
+    assert problems(server, stream)[0] == listed["Health"]["Text"]
+    assert problems(server, stream)[1].startswith("Consumers and pipes are unknown")
+
+
+def test_a_copied_or_moved_directory_keeps_its_shards_and_warns_until_the_next_start(server, new_stream):
+    stream = new_stream(server.start(), 1)
+    put(server, stream, b"kept")
+    server.stop()
+    server.data_dir = server.data_dir.rename(server.scratch / "renamed")
+    assert problems(server.start(), stream) == []
+    server.stop()
+    backup = server.scratch / "backup"
+    subprocess.run(["cp", "-a", server.data_dir, backup], check=True)
+    server.start().stop()
+    # First over the files of the original, then in another place.
+    for target in (server.data_dir, server.scratch / "moved"):
+        subprocess.run(["cp", "-aT", backup, target], check=True)
+        server.data_dir = target
+        assert "copied or moved" in "".join(problems(server.start(), stream))
+        assert (len(k.shards(k.client(server), stream)), read(server, stream)) == (1, [b"kept"])
+        assert problems(server.restart(), stream) == []
+        server.stop()
+    server.data_dir = server.scratch / "restored"
+    subprocess.run([binary(), "restore", backup, "--data-dir", server.data_dir], check=True, timeout=60)
+    assert problems(server.start(), stream) == []

@@ -21,6 +21,10 @@ pub(crate) fn for_no_connection(endpoint: &str, reason: &str) -> String {
 /// Hint for an AWS error type.
 pub(crate) fn for_error(kind: &str, message: &str) -> Option<&'static str> {
     Some(match kind {
+        "ResourceNotFoundException" if message.starts_with("Consumer ") => {
+            "the consumer was deregistered, or the server was restored from an earlier backup: register it again. `anabranch tail \
+             --fan-out` does so at its start"
+        }
         "ResourceNotFoundException" => {
             "`anabranch streams` lists all streams. Check that --region is the region of the stream"
         }

@@ -99,6 +99,13 @@ impl Group {
         self.0.running().is_some()
     }
 
+    /// The term of this replica's vote. `None` without other replicas, and before the log is loaded.
+    pub fn replicated_term(&self) -> Option<u64> {
+        self.0.settings.peers.as_ref()?;
+        let vote = self.0.journal.with(|state| state.vote).flatten()?;
+        self.0.has_peers().then_some(vote.leader_id.term)
+    }
+
     /// Whether every replica has the whole log. Only then may the leader stop.
     pub fn is_fully_replicated(&self) -> bool {
         if !self.0.has_peers() {

@@ -5,8 +5,8 @@
 //! replaced.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anabranch_domain::PodName;
@@ -40,13 +40,25 @@ pub enum RepairOutcome {
 }
 
 /// Counts damaged entries since the process started.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Damage {
     found: AtomicU64,
     replaced: AtomicU64,
+    on_replaced: OnceLock<Box<dyn Fn(LogKey) + Send + Sync>>,
+}
+
+impl fmt::Debug for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Damage").field(&self.counts()).finish()
+    }
 }
 
 impl Damage {
+    /// Calls `listener` with each entry that was replaced. Only the first listener counts.
+    pub fn on_replaced(&self, listener: impl Fn(LogKey) + Send + Sync + 'static) {
+        self.on_replaced.get_or_init(|| Box::new(listener));
+    }
+
     /// The number of reads that found a damaged entry, and the number of replaced entries.
     pub fn counts(&self) -> (u64, u64) {
         (
@@ -85,8 +97,23 @@ impl LogRepair {
     }
 
     /// Whether this process can never have other replicas.
-    pub(crate) fn is_single_server(&self) -> bool {
+    pub fn is_single_server(&self) -> bool {
         self.peers.is_none()
+    }
+
+    /// Reads entry `index` from disk, and repairs nothing. `None` if it is known to be outside of the log.
+    pub async fn read_entry(&self, index: u64) -> Result<Option<Entry>, LogError> {
+        let indexes = self
+            .journal
+            .with(|state| state.first_index()..state.next_index());
+        if indexes.is_some_and(|indexes| !indexes.contains(&index)) {
+            return Ok(None);
+        }
+        let journal = self.journal.clone();
+        let read = self
+            .journal
+            .read_blocking(move || read_from_disk(&journal, index));
+        read.await.map(Some)
     }
 
     /// Repairs the damaged entry that caused `error`. Returns whether the caller should retry the failed read.
@@ -211,6 +238,9 @@ impl LogRepair {
         set.put_critical(Family::Log, entry.key().encode(), entry.to_bytes());
         commit(&**self.journal.store(), set).await?;
         self.damage.replaced.fetch_add(1, Ordering::Relaxed);
+        if let Some(listener) = self.damage.on_replaced.get() {
+            listener(entry.key());
+        }
         tracing::warn!(%shard, index, %damage, %pod, "damaged log entry replaced by another replica's copy");
         Ok(())
     }

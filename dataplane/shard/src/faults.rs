@@ -1,18 +1,25 @@
 //! Remembers what has failed in the store and in single shards, for the status of their streams.
 //!
-//! Only lasting causes count: damage and missing keys. A fault ends when its entry is trimmed or may have been replaced.
+//! Only lasting causes count: damage and missing keys. A fault ends when its entry is trimmed or replaced. The store keeps the
+//! indexes of these entries, so that the next start reads them again.
 
-use std::collections::BTreeMap;
+mod stored;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_domain::ShardUid;
 use anabranch_raft::Damage;
 use anabranch_shard_api::ServerProblem;
 use anabranch_store::entry::{EntryError, EntryFault};
-use anabranch_store::{LogError, Unwritable};
+use anabranch_store::keys::LogKey;
+use anabranch_store::{LogError, Store, Unwritable};
 use tracing::warn;
 
 use crate::ShardRegistry;
+
+/// Entries of one kind in a shard. The latest are kept, because they are trimmed last. The scrubber finds the others again.
+const ENTRIES_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -20,37 +27,49 @@ enum Kind {
     Unusable,
     Unreadable,
     MissingKey,
+    /// The check after the start could not read the log.
+    Unchecked,
 }
 
-#[derive(Clone)]
-struct Fault {
-    /// The log entry, if it is known.
-    index: Option<u64>,
-    /// How many entries of this disk were replaced before.
-    replaced: u64,
-    problem: ServerProblem,
+/// By the index of the log entry, if it is known.
+type Entries = BTreeMap<Option<u64>, ServerProblem>;
+
+#[derive(Default)]
+struct State {
+    of_shards: BTreeMap<ShardUid, BTreeMap<Kind, Entries>>,
+    of_scrubber: Option<ServerProblem>,
+    of_start: Option<ServerProblem>,
+    /// Shards whose entries have changed since they were stored.
+    unsaved: BTreeSet<ShardUid>,
+    is_saving: bool,
 }
 
-/// At most one fault of each kind for a shard.
 pub struct Faults {
-    damage: Arc<Damage>,
-    all: Mutex<BTreeMap<(ShardUid, Kind), Fault>>,
+    store: Arc<dyn Store>,
+    state: Mutex<State>,
 }
 
 impl Faults {
-    pub(crate) fn new(damage: Arc<Damage>) -> Self {
-        Self {
-            damage,
-            all: Mutex::default(),
-        }
+    pub(crate) fn new(store: Arc<dyn Store>, damage: &Damage) -> Arc<Self> {
+        let faults = Arc::new(Self {
+            store,
+            state: Mutex::default(),
+        });
+        let weak = Arc::downgrade(&faults);
+        damage.on_replaced(move |entry| {
+            if let Some(faults) = weak.upgrade() {
+                faults.note_replaced(entry);
+            }
+        });
+        faults
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(ShardUid, Kind), Fault>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes that loading the log or starting its group has failed.
-    pub(crate) fn note_failed_start(&self, shard: ShardUid, error: &LogError) {
+    pub(crate) fn note_failed_start(self: &Arc<Self>, shard: ShardUid, error: &LogError) {
         if error.is_damage() {
             let problem = ServerProblem::error(
                 format!("The log is damaged, so it accepts no records and no reads ({error})."),
@@ -58,77 +77,144 @@ impl Faults {
                  volume. Otherwise restore an intact backup, or delete the stream and create it again. If the shard is closed, it is \
                  enough to start the consumers at the first sequence number of a child. `anabranch check` lists the damage.",
             );
-            self.note(shard, Kind::Unusable, error, problem);
+            self.note(shard, Kind::Unusable, index_of(error), problem);
         }
     }
 
     pub(crate) fn note_start(&self, shard: ShardUid) {
-        self.lock().remove(&(shard, Kind::Unusable));
+        self.end(shard, Kind::Unusable);
     }
 
     /// Notes that a read has failed, and that no other replica has helped.
-    pub(crate) fn note_failed_read(&self, shard: ShardUid, error: &LogError) {
+    pub(crate) fn note_failed_read(self: &Arc<Self>, shard: ShardUid, error: &LogError) {
         if let LogError::Entry(EntryError {
             fault: EntryFault::MissingKey(key),
             ..
         }) = error
         {
             let problem = ServerProblem::of_missing_key(*key);
-            if self.note(shard, Kind::MissingKey, error, problem) {
+            if self.note(shard, Kind::MissingKey, index_of(error), problem) {
                 warn!(%shard, %key, "the key file lacks the key of stored records");
             }
         } else if error.is_damage() {
-            let problem = ServerProblem::error(
-                format!("Damaged records cannot be read ({error})."),
-                "Restore a backup, or move the consumers past these records. `anabranch check` lists the damage.",
-            );
-            self.note(shard, Kind::Unreadable, error, problem);
+            self.note_unreadable(shard, index_of(error), error);
         }
     }
 
-    /// Keeps the fault with the later entry, which is trimmed last. Returns whether it is the first of its kind in the shard.
-    fn note(&self, shard: ShardUid, kind: Kind, error: &LogError, problem: ServerProblem) -> bool {
-        let fault = Fault {
-            index: error.damaged_entry().map(|entry| entry.index),
-            replaced: self.damage.counts().1,
-            problem: problem.in_shard(shard),
-        };
-        let mut all = self.lock();
-        let is_known = all
-            .get(&(shard, kind))
-            .is_some_and(|known| known.index > fault.index && !self.may_be_repaired(kind, known));
-        !is_known && all.insert((shard, kind), fault).is_none()
+    fn note_unreadable(self: &Arc<Self>, shard: ShardUid, index: Option<u64>, error: &LogError) {
+        let problem = ServerProblem::error(
+            format!("Damaged records cannot be read ({error})."),
+            "Restore a backup, or move the consumers past these records. `anabranch check` lists the damage.",
+        );
+        self.note(shard, Kind::Unreadable, index, problem);
     }
 
-    fn may_be_repaired(&self, kind: Kind, fault: &Fault) -> bool {
-        kind != Kind::MissingKey && fault.replaced != self.damage.counts().1
+    /// Notes the result of the check of a log after the start.
+    pub(crate) fn note_check(self: &Arc<Self>, shard: ShardUid, failure: Option<&LogError>) {
+        self.end(shard, Kind::Unchecked);
+        if let Some(error) = failure {
+            let text = format!("The log is not checked, because a read has failed ({error}).");
+            let problem = ServerProblem::warning(text, CHECK_ADVICE);
+            self.note(shard, Kind::Unchecked, None, problem);
+        }
     }
 
-    pub(crate) fn forget(&self, shard: ShardUid) {
-        let mut all = self.lock();
-        for kind in [Kind::Unusable, Kind::Unreadable, Kind::MissingKey] {
-            all.remove(&(shard, kind));
+    /// Notes the result of a step of the scrubber.
+    pub(crate) fn note_scrub(&self, failure: Option<&LogError>) {
+        self.lock().of_scrubber = failure.map(|error| {
+            let text = format!("The check of the disk cannot continue ({error}).");
+            ServerProblem::warning(text, CHECK_ADVICE)
+        });
+    }
+
+    /// Returns whether the fault is the first of its kind in the shard.
+    fn note(
+        self: &Arc<Self>,
+        shard: ShardUid,
+        kind: Kind,
+        index: Option<u64>,
+        problem: ServerProblem,
+    ) -> bool {
+        let mut state = self.lock();
+        let kinds = state.of_shards.entry(shard).or_default();
+        let entries = kinds.entry(kind).or_default();
+        let is_first = entries.is_empty();
+        let is_new = entries.insert(index, problem.in_shard(shard)).is_none();
+        if entries.len() > ENTRIES_MAX {
+            entries.pop_first();
+        }
+        let is_changed = is_new && index.is_some() && entries.contains_key(&index);
+        drop(state);
+        if is_changed {
+            self.save_soon(shard);
+        }
+        is_first
+    }
+
+    /// The next start removes the entry from the store.
+    fn note_replaced(&self, entry: LogKey) {
+        if let Some(kinds) = self.lock().of_shards.get_mut(&entry.shard) {
+            // The next load shows whether this entry was the only cause.
+            kinds.remove(&Kind::Unusable);
+            if let Some(entries) = kinds.get_mut(&Kind::Unreadable) {
+                entries.retain(|index, _| index.is_some_and(|index| index != entry.index));
+            }
+        }
+    }
+
+    fn end(&self, shard: ShardUid, kind: Kind) {
+        if let Some(kinds) = self.lock().of_shards.get_mut(&shard) {
+            kinds.remove(&kind);
+        }
+    }
+
+    pub(crate) fn forget(self: &Arc<Self>, shard: ShardUid) {
+        let known = self.lock().of_shards.remove(&shard);
+        if known.is_some() {
+            self.save_soon(shard);
         }
     }
 }
 
+const CHECK_ADVICE: &str =
+    "The check is repeated. If this lasts, look at the disk and at the limit of open files.";
+
+fn index_of(error: &LogError) -> Option<u64> {
+    error.damaged_entry().map(|entry| entry.index)
+}
+
 impl ShardRegistry {
+    /// Shows what the start has found in the status of all streams, until the process ends.
+    pub fn report_start(&self, problem: ServerProblem) {
+        self.faults().lock().of_start = Some(problem);
+    }
+
     /// What keeps the store from writing, and single shards from working.
     pub(crate) fn problems(&self) -> Vec<ServerProblem> {
-        let faults = self.faults();
-        // A copy, so that no lock of a shard is taken under this one.
-        let all = faults.lock().clone();
-        let lasting = all.into_iter().filter(|((uid, kind), fault)| {
-            let is_over = self.get(*uid).is_some_and(|shard| {
-                let first = shard.journal().visible().map(|visible| visible.start);
-                let is_trimmed = fault.index.zip(first).is_some_and(|(at, first)| at < first);
-                is_trimmed || (*kind == Kind::Unusable && shard.group().is_running())
-            });
-            !is_over && !faults.may_be_repaired(*kind, fault)
-        });
         let store = self.store().unwritable().map(|why| of_store(&why));
-        let shards = lasting.map(|(_, fault)| fault.problem);
-        store.into_iter().chain(shards).collect()
+        let mut problems = Vec::from_iter(store);
+        // A copy, so that no lock of a shard is taken under this one.
+        let mut latest = Vec::new();
+        let state = self.faults().lock();
+        problems.extend(state.of_scrubber.iter().chain(&state.of_start).cloned());
+        for (uid, kinds) in &state.of_shards {
+            latest.extend(kinds.iter().filter_map(|(kind, entries)| {
+                let (index, problem) = entries.last_key_value()?;
+                Some((*uid, *kind, *index, problem.clone()))
+            }));
+        }
+        drop(state);
+        for (uid, kind, index, problem) in latest {
+            let is_over = self.get(uid).is_some_and(|shard| {
+                let first = shard.journal().visible().map(|visible| visible.start);
+                let is_trimmed = index.zip(first).is_some_and(|(at, first)| at < first);
+                is_trimmed || (kind == Kind::Unusable && shard.group().is_running())
+            });
+            if !is_over {
+                problems.push(problem);
+            }
+        }
+        problems
     }
 }
 

@@ -24,6 +24,7 @@ use crate::admission::{Budget, Permit};
 use crate::batcher::fits;
 use crate::error::Failure;
 use crate::event::{Action, Control, Event, QueuedAppend};
+use crate::expiry::Expiry;
 use crate::registry::{Shared, in_background};
 use crate::reply::Reply;
 
@@ -34,6 +35,7 @@ pub struct ShardHandle {
     actor: Mutex<Actor>,
     /// As [`Actor::is_batching`], without its lock.
     is_batching: AtomicBool,
+    expiry: Expiry,
     shared: Arc<Shared>,
 }
 
@@ -46,6 +48,7 @@ impl ShardHandle {
             inbox: Mutex::default(),
             actor: Mutex::new(Actor::new(uid, shared.limits)),
             is_batching: AtomicBool::new(false),
+            expiry: Expiry::default(),
             shared,
         })
     }
@@ -179,7 +182,10 @@ impl ShardHandle {
                         .repair()
                         .repair_after(&error, &mut attempts)
                         .await => {}
-                located => return located.inspect_err(|error| self.note_failed_read(error)),
+                located => {
+                    let resume = located.inspect_err(|error| self.note_failed_read(error))?;
+                    return self.expiry.skip(&self.group, &self.shared, resume).await;
+                }
             }
         }
     }
@@ -249,7 +255,7 @@ impl ShardHandle {
     /// Trims about `entries_max` log entries whose records arrived before `before`.
     pub async fn trim(&self, before: Timestamp, entries_max: u64) -> Result<Trimmed, ReadError> {
         self.load().await?;
-        trim::trim(&self.group, before, entries_max).await
+        trim::trim(&self.group, before, self.expiry.hidden_end(), entries_max).await
     }
 
     pub async fn load(&self) -> Result<(), LogError> {

@@ -25,7 +25,9 @@ pub struct Shared {
     pub clock: Arc<dyn Clock>,
     pub budget: Arc<Budget>,
     pub store: Arc<dyn Store>,
-    pub faults: Faults,
+    pub faults: Arc<Faults>,
+    /// The retention period of each shard that expires by age.
+    pub retentions: RwLock<HashMap<ShardUid, Duration>>,
     keys: RwLock<Arc<KeyRing>>,
     running_groups: Mutex<RunningGroups>,
 }
@@ -182,7 +184,8 @@ impl ShardRegistry {
             budget: Arc::new(Budget::new(limits.total_inflight_bytes_max)),
             store: store.clone(),
             clock,
-            faults: Faults::new(Arc::clone(&settings.damage)),
+            faults: Faults::new(store.clone(), &settings.damage),
+            retentions: RwLock::default(),
             keys: RwLock::new(Arc::new(keys)),
             running_groups: Mutex::default(),
         };
@@ -238,6 +241,15 @@ impl ShardRegistry {
     /// The clock of arrival times and retention.
     pub fn clock(&self) -> &dyn Clock {
         &*self.shared.clock
+    }
+
+    /// Sets the retention periods, by which a replica finds its expired records after a change of the leader.
+    pub fn set_retentions(&self, retentions: HashMap<ShardUid, Duration>) {
+        *self
+            .shared
+            .retentions
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = retentions;
     }
 
     /// Sets the trim horizons that apply if the clock is right, while that is not known. A shard that has only older
@@ -448,6 +460,7 @@ impl ShardRegistry {
         for shard in shards {
             shard.group().end().await;
         }
+        self.shared.faults.save().await;
     }
 
     /// Reads one entry from disk, and replaces it with another replica's copy if it is damaged. Returns `None` if this
@@ -472,11 +485,7 @@ impl ShardRegistry {
         self.shared.keys()
     }
 
-    pub(crate) fn is_single_server(&self) -> bool {
-        self.settings.peers.is_none()
-    }
-
-    pub(crate) fn faults(&self) -> &Faults {
+    pub(crate) fn faults(&self) -> &Arc<Faults> {
         &self.shared.faults
     }
 

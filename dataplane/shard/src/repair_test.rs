@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use anabranch_domain::shard_state::AppendToken;
+use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::{Append, ReadFrom};
 use anabranch_store::keys::LogKey;
-use anabranch_store::{Family, WriteSet, commit};
+use anabranch_store::{DiskMode, Family, FaultyStore, WriteSet, commit};
 
 use super::{Scrubber, *};
 use crate::handle_test::{World, open, records};
@@ -272,4 +273,77 @@ fn an_unrepairable_entry_fails_reads_with_its_index() {
     });
     let error = read.expect_err("entry 3 cannot be read").to_string();
     assert!(error.contains("entry 3"), "{error}");
+}
+
+const ANY_STATE: InitialState = InitialState::open(Timestamp::EPOCH);
+
+#[test]
+fn damage_is_reported_across_restarts_until_that_entry_is_replaced() {
+    let (mut cluster, _) = damaged_at(2, &[]);
+    for slot in [2, 1, 0] {
+        cluster.stop(slot);
+    }
+    for (slot, index) in [(2, 2), (2, 4), (0, 2)] {
+        damage(&cluster, slot, index, Damage::PayloadChanged);
+    }
+    let registry =
+        |cluster: &Cluster| Arc::clone(&cluster.processes[2].as_ref().expect("it runs").registry);
+    cluster.start(2);
+    let first = registry(&cluster);
+    cluster.run(2, |_| async move {
+        let mut scrubber = Scrubber::new(Arc::clone(&first));
+        while !scrubber.step().await.expect("readable").is_complete {}
+        first.faults().save().await;
+    });
+    cluster.kill(2);
+    cluster.start(2);
+    let second = registry(&cluster);
+    let recalled = cluster.run(2, |_| async move {
+        second.recall_faults(&[(SHARD, ANY_STATE)]).await
+    });
+    recalled.expect("readable");
+    let names = |cluster: &Cluster, index: u64| {
+        let problems = registry(cluster).problems();
+        problems
+            .iter()
+            .any(|it| it.text.contains(&format!("entry {index}")))
+    };
+    for (index, slot_with_copy) in [(4, 0), (2, 1)] {
+        assert!(
+            names(&cluster, index),
+            "{:?}",
+            registry(&cluster).problems()
+        );
+        cluster.start(slot_with_copy);
+        let begun = std::time::Instant::now();
+        while names(&cluster, index) {
+            assert!(begun.elapsed() < crate::replicated_test::TIME_LIMIT);
+            let repaired = cluster.run(2, |shard| async move {
+                shard.group().repair().repair_entry(index).await
+            });
+            repaired.expect("readable");
+        }
+    }
+    assert_eq!(registry(&cluster).problems(), []);
+}
+
+#[tokio::test]
+async fn a_check_that_cannot_read_the_disk_says_so_until_it_can() {
+    let disk = FaultyStore::new();
+    let world = World {
+        store: disk.clone(),
+        ..World::new()
+    };
+    let registry = Arc::new(world.registry());
+    let shards = [1, 2].map(|uid| (ShardUid::from_bits(uid), ANY_STATE));
+    let mut scrubber = Scrubber::new(Arc::clone(&registry));
+    disk.set(DiskMode::FailsScans);
+    let unchecked = registry.check_log_ends(shards.to_vec()).await;
+    scrubber.step().await.expect_err("unreadable");
+    let named: Vec<_> = registry.problems().iter().map(|it| it.shard).collect();
+    assert_eq!(named, [None, Some(shards[0].0), Some(shards[1].0)]);
+    disk.set(DiskMode::Normal);
+    assert!(registry.check_log_ends(unchecked).await.is_empty());
+    scrubber.step().await.expect("readable");
+    assert_eq!(registry.problems(), []);
 }

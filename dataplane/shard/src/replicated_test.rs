@@ -582,6 +582,43 @@ fn a_replica_that_missed_trimmed_entries_gets_the_rest() {
 }
 
 #[test]
+fn a_new_leader_does_not_serve_what_the_old_one_has_trimmed() {
+    const RETENTION: Duration = Duration::from_secs(5);
+    let mut cluster = Cluster::new();
+    for process in cluster.processes.iter().flatten() {
+        process.registry.set_retentions([(SHARD, RETENTION)].into());
+    }
+    let expired = vec![cluster.append("expired")];
+    let has_it = |slot| {
+        cluster.run(slot, |shard| async move {
+            shard.has_records().await.expect("readable")
+        })
+    };
+    let begun = Instant::now();
+    while !(has_it(1) && has_it(2)) || has_it(0) {
+        assert!(begun.elapsed() < TIME_LIMIT, "{expired:?} is not trimmed");
+        cluster.run(0, |shard| async move {
+            let trimmed = shard.trim(SystemClock.horizon(RETENTION), 4_096).await;
+            trimmed.map(drop).expect("trimmed");
+        });
+        // Remembers the term of the old leader.
+        cluster.read(1);
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    cluster.stop(0);
+    let left = vec![cluster.append("left")];
+    cluster.wait_for_all(&left);
+    for slot in [1, 2] {
+        // A longer retention does not bring it back.
+        let trimmed = cluster.run(slot, |shard| async move {
+            shard.trim(Timestamp::EPOCH, 4_096).await
+        });
+        assert!(trimmed.expect("trimmed").entries > 1);
+        assert_eq!(cluster.read(slot), left);
+    }
+}
+
+#[test]
 fn a_closed_shard_is_closed_on_every_replica() {
     let mut cluster = Cluster::new();
     let appended = vec![cluster.append("a")];

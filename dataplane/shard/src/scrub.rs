@@ -53,6 +53,12 @@ impl Scrubber {
 
     /// Scans about 1 MiB, or up to a damaged entry, which it then repairs. Fails if the disk fails.
     pub async fn step(&mut self) -> Result<Scrubbed, LogError> {
+        let scrubbed = self.try_step().await;
+        self.registry.faults().note_scrub(scrubbed.as_ref().err());
+        scrubbed
+    }
+
+    async fn try_step(&mut self) -> Result<Scrubbed, LogError> {
         let (registry, next_key) = (Arc::clone(&self.registry), self.next_key);
         let scanned = run_blocking(&**self.registry.store(), move || scan(&registry, next_key));
         let (end, bytes) = scanned.await??;
@@ -147,7 +153,7 @@ fn lost(entry: LogKey) -> LogError {
 }
 
 /// The first key after the log of `shard`.
-pub(crate) fn after(shard: ShardUid) -> Option<LogKey> {
+fn after(shard: ShardUid) -> Option<LogKey> {
     let next = shard.to_bits().checked_add(1)?;
     Some(LogKey::new(ShardUid::from_bits(next), 0))
 }

@@ -62,6 +62,12 @@ impl ShardManifest {
         })
     }
 
+    /// Whether a shard pod has used `store`.
+    pub fn is_in(store: &dyn Store) -> Result<bool, StoreError> {
+        let key = CatalogKey::Installation(DISK_UID_KEY.to_owned()).encode();
+        Ok(store.get(Family::Catalog, &key)?.is_some())
+    }
+
     /// The identity of the disk. It never changes.
     pub fn disk(&self) -> u128 {
         self.disk

@@ -21,14 +21,15 @@ pub struct Trimmed {
 }
 
 /// Trims applied entries older than `before`. Never passes an entry with exactly that time: replicated state names its
-/// oldest needed entry by it. The group's log must be loaded.
+/// oldest needed entry by it. Entries below `hidden_end` count as expired. The group's log must be loaded.
 pub(crate) async fn trim(
     group: &Group,
     before: Timestamp,
+    hidden_end: u64,
     entries_max: u64,
 ) -> Result<Trimmed, ReadError> {
     let journal = group.journal().clone();
-    let find = move || expired(&journal, before, entries_max);
+    let find = move || expired(&journal, before, hidden_end, entries_max);
     let (trimmed, first) = group.journal().read_blocking(find).await?;
     if trimmed.entries > 0 {
         group.trim_through(first + trimmed.entries - 1).await?;
@@ -40,6 +41,7 @@ pub(crate) async fn trim(
 fn expired(
     journal: &Journal,
     before: Timestamp,
+    hidden_end: u64,
     entries_max: u64,
 ) -> Result<(Trimmed, u64), LogError> {
     let visible = journal.visible().ok_or(LogError::Reloading)?;
@@ -56,6 +58,7 @@ fn expired(
             trimmed = passed;
         }
         let is_expired = match known(envelope) {
+            _ if index < hidden_end => true,
             Some(time) => time < before,
             None if index < expired_until => true,
             None => {

@@ -43,7 +43,9 @@ pub(super) struct Report {
     other_values: u64,
     /// One line for each damaged log entry.
     damaged: Vec<String>,
-    findings: Vec<Finding>,
+    pub(super) findings: Vec<Finding>,
+    /// The name of a shard with encrypted records.
+    pub(super) encrypted: Option<String>,
 }
 
 pub(super) fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
@@ -110,7 +112,10 @@ pub(super) fn inspect(inspection: &mut Inspection) -> anyhow::Result<Report> {
     inspection.visit_entries(&mut |key, value| {
         // An entry has checksums of its own, which also show damage from before a migration.
         let verified = value.map_err(|error| error.to_string()).and_then(|bytes| {
-            Entry::decode(key, &bytes).map_err(|error| format!("corrupt: {error}"))?;
+            let entry = Entry::decode(key, &bytes).map_err(|error| format!("corrupt: {error}"))?;
+            if entry.envelope().encrypted {
+                report.encrypted.get_or_insert_with(|| names.of(key.shard));
+            }
             Ok(bytes.len() as u64)
         });
         match verified {

@@ -94,7 +94,9 @@ pub(super) async fn run(args: TailArgs) -> Result<Outcome, Failure> {
     ));
     let outcome = print_all(&args, reader).await;
     if let Some(consumer) = consumer.filter(|consumer| consumer.is_new) {
-        kinesis.deregister_consumer(&consumer.arn).await?;
+        let deregistered = kinesis.deregister_consumer(&consumer.arn).await;
+        // If both fail, the error of the read has the cause.
+        return outcome.and_then(|outcome| Ok(deregistered.map(|()| outcome)?));
     }
     outcome
 }

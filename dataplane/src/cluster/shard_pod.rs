@@ -106,7 +106,10 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     };
     service.register_shards().map_err(anyhow::Error::msg)?;
     let registry = Arc::clone(&served.registry);
-    keeper.resume(&registry, registry.registered()).await;
+    let stored = registry.registered();
+    keeper.resume(&registry, &stored).await;
+    let recalled = registry.recall_faults(&stored).await;
+    recalled.context("read the list of damaged entries")?;
     // After the registration: a shard that retention uses before it would start without its replicas.
     start_background_tasks(
         &options,
@@ -368,6 +371,7 @@ async fn start_background_tasks(
     ));
     tasks.spawn(scrubbing::scrub_periodically(
         Arc::clone(&served.registry),
+        served.registry.registered(),
         store_metrics.clone(),
         options.storage.scrub,
         ends.clone(),

@@ -13,13 +13,21 @@ use std::path::Path;
 use anabranch_store_rocksdb::FORMAT_OF_PARTIAL_COPY;
 use anyhow::{Context as _, bail, ensure};
 
+use super::birth;
 use super::marker::{self, Marker};
 
 const FORMAT: &str = "FORMAT";
 const NEW_FORMAT: &str = "FORMAT.new";
 /// The root of an empty ext4 volume has it.
 const LOST_AND_FOUND: &str = "lost+found";
-const NOT_COPIED: [&str; 5] = [FORMAT, NEW_FORMAT, marker::FILE, "LOCK", LOST_AND_FOUND];
+const NOT_COPIED: [&str; 6] = [
+    FORMAT,
+    NEW_FORMAT,
+    marker::FILE,
+    birth::FILE,
+    "LOCK",
+    LOST_AND_FOUND,
+];
 /// A block of zeros becomes a hole.
 const BLOCK_BYTES: usize = 64 << 10;
 

@@ -9,6 +9,7 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
 pub(super) const FILE: &str = "RESTORED";
+const NEW_FILE: &str = "RESTORED.new";
 const VERSION: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +17,9 @@ pub(crate) struct Marker {
     version: u32,
     /// Random. With it, a start recognizes the streams that an interrupted one has completed.
     pub(super) id: u64,
+    /// All streams of the backup have new shards, and only damaged logs remain to be closed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_replaced: bool,
 }
 
 impl Marker {
@@ -25,6 +29,7 @@ impl Marker {
         Self {
             version: VERSION,
             id: u64::from_be_bytes(bytes),
+            is_replaced: false,
         }
     }
 
@@ -48,9 +53,18 @@ impl Marker {
 
     /// The caller syncs the directory.
     pub(super) fn write(self, directory: &Path) -> io::Result<()> {
-        let mut file = File::create_new(directory.join(FILE))?;
+        let path = directory.join(NEW_FILE);
+        let mut file = File::create(&path)?;
         file.write_all(&serde_json::to_vec(&self)?)?;
-        file.sync_all()
+        file.sync_all()?;
+        fs::rename(path, directory.join(FILE))
+    }
+
+    pub(super) fn set_replaced(mut self, directory: &Path) -> anyhow::Result<()> {
+        self.is_replaced = true;
+        self.write(directory)
+            .and_then(|()| File::open(directory)?.sync_all())
+            .with_context(|| format!("write {}", directory.join(FILE).display()))
     }
 
     pub(super) fn remove(directory: &Path) -> anyhow::Result<()> {
@@ -68,12 +82,22 @@ mod tests {
     #[test]
     fn the_stored_form_is_stable_and_another_version_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let (directory, marker) = (directory.path(), Marker { version: 1, id: 7 });
+        let (directory, marker) = (
+            directory.path(),
+            Marker {
+                version: 1,
+                id: 7,
+                is_replaced: false,
+            },
+        );
         assert_eq!(Marker::read(directory).unwrap(), None);
         marker.write(directory).unwrap();
         let stored = fs::read_to_string(directory.join(FILE)).unwrap();
         assert_eq!(stored, r#"{"version":1,"id":7}"#);
         assert_eq!(Marker::read(directory).unwrap(), Some(marker));
+        marker.set_replaced(directory).unwrap();
+        let stored = fs::read_to_string(directory.join(FILE)).unwrap();
+        assert_eq!(stored, r#"{"version":1,"id":7,"is_replaced":true}"#);
         fs::write(directory.join(FILE), r#"{"version":2,"id":7}"#).unwrap();
         Marker::read(directory).unwrap_err();
     }

@@ -3,6 +3,7 @@
 //! `anabranch restore` copies the backup and leaves a marker. The next start replaces all open shards, and then removes the
 //! marker. Invariant: a restored directory never stores a record in a shard of the backup.
 
+mod birth;
 mod copy;
 mod marker;
 
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use anabranch_catalog::Executor;
 use anabranch_shard_api::ShardLogs;
 use anyhow::Context as _;
+pub(crate) use birth::warn_of_copy;
 pub(crate) use copy::{check_target, copy};
 pub(crate) use marker::Marker;
 use tracing::{info, warn};
@@ -30,8 +32,13 @@ pub(crate) async fn complete(
         logs: Arc::clone(&components.served.registry) as Arc<dyn ShardLogs>,
         entropy: Arc::clone(&services.entropy),
     };
-    info!("replacing all open shards, because the data directory was restored from a backup");
-    let streams: Vec<_> = services.snapshot().streams.values().cloned().collect();
+    let mut streams: Vec<_> = services.snapshot().streams.values().cloned().collect();
+    if marker.is_replaced {
+        // The others were created after the restore.
+        streams.retain(|stream| stream.lost_shards.iter().any(|it| it.restore == marker.id));
+    } else {
+        info!("replacing all open shards, because the data directory was restored from a backup");
+    }
     let mut is_complete = true;
     for stream in streams {
         let replaced = executor.replace_shards(&stream, marker.id).await;
@@ -42,6 +49,7 @@ pub(crate) async fn complete(
         Marker::remove(directory)?;
         info!("restore complete");
     } else {
+        marker.set_replaced(directory)?;
         warn!("all shards are replaced, and the next start tries again to close the damaged logs");
     }
     Ok(())

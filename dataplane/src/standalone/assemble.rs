@@ -6,8 +6,8 @@ use std::time::Duration;
 use anabranch_catalog::{Catalog as _, LocalCatalog};
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::Manifests;
-use anabranch_domain::catalog::Account;
-use anabranch_domain::{AccountId, InitialState, Region};
+use anabranch_domain::catalog::{Account, Snapshot};
+use anabranch_domain::{AccountId, InitialState, Region, ShardUid};
 use anabranch_gateway::{Metrics, Services, Subscriptions};
 use anabranch_process::{Clock, Entropy, StateCache, SystemClock, SystemEntropy};
 use anabranch_shard::{
@@ -33,7 +33,7 @@ use crate::standalone::options::StorageOptions;
 pub(crate) const PUT_TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// In the data directory, unless the options name another file.
-const KEY_FILE: &str = "encryption-keys.yaml";
+pub(crate) const KEY_FILE: &str = "encryption-keys.yaml";
 
 /// The components of a standalone server.
 pub(crate) struct Components {
@@ -119,12 +119,10 @@ pub(super) async fn assemble_on(
         keys.ring(),
         Arc::clone(&guarded),
     );
-    let snapshot = catalog.snapshot();
-    let stored = snapshot.streams.values().flat_map(|it| it.shards.values());
-    let stored = stored
-        .map(|shard| (shard.uid, InitialState::of(shard)))
-        .collect();
-    keeper.resume(&shards, stored).await;
+    let stored = stored_shards(&catalog.snapshot());
+    keeper.resume(&shards, &stored).await;
+    let recalled = shards.recall_faults(&stored).await;
+    recalled.context("read the list of damaged entries")?;
     let served = Arc::new(ServedShards {
         registry: Arc::new(shards),
         meters: anabranch_shard::ShardMeters::new("standalone".to_owned()),
@@ -166,6 +164,12 @@ pub(super) async fn assemble_on(
         registry,
         store_metrics,
     })
+}
+
+/// The shards of a single server.
+pub(super) fn stored_shards(catalog: &Snapshot) -> Vec<(ShardUid, InitialState)> {
+    let shards = catalog.streams.values().flat_map(|it| it.shards.values());
+    shards.map(|it| (it.uid, InitialState::of(it))).collect()
 }
 
 /// Reads the keys for encryption at rest. `None` if their file does not exist, and no record needs it.

@@ -62,11 +62,7 @@ impl ClockKeeper {
 
     /// Tells the clock when the last run ended. Call it before the first write. `stored` are the shards on this disk:
     /// they are read only if there is no saved history.
-    pub(crate) async fn resume(
-        &self,
-        shards: &ShardRegistry,
-        stored: Vec<(ShardUid, InitialState)>,
-    ) {
+    pub(crate) async fn resume(&self, shards: &ShardRegistry, stored: &[(ShardUid, InitialState)]) {
         if self.is_trusted {
             warn!("the system clock is not checked at this start, because --trust-clock is set");
             self.clock.resume_after(&[]);
@@ -74,7 +70,7 @@ impl ClockKeeper {
             self.clock.resume(history);
         } else {
             let mut times = Vec::new();
-            for (uid, initial_state) in stored {
+            for &(uid, initial_state) in stored {
                 // Users of a shard that cannot be loaded get the error.
                 let end = shards.shard(uid, initial_state).high_watermark().await;
                 times.push(end.map_or(initial_state.arrival_floor, |end| end.last_arrival));

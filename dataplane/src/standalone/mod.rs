@@ -65,6 +65,7 @@ async fn start(
         let completed = restore::complete(marker, &options.data_dir, &components).await;
         completed.context("complete the restore")?;
     }
+    restore::warn_of_copy(&options.data_dir, &components.served.registry);
     let server = serve::RunningServer::start(options, &components).await?;
     if let Some(manifests) = &manifests {
         apply_manifests(manifests, &components).await?;

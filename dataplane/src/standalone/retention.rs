@@ -39,6 +39,7 @@ pub async fn trim_periodically(
     while !stop.is_cancelled() {
         versions.mark_unchanged();
         let snapshot = catalog.snapshot();
+        shards.set_retentions(retentions(&snapshot, &is_local));
         let (mut expired, withheld) = horizons.targets(&snapshot, &is_local, &*clock);
         let is_waiting = !withheld.is_empty();
         if is_waiting {
@@ -68,6 +69,26 @@ pub async fn trim_periodically(
         let changed = retention_changed(&*catalog, &mut versions, &snapshot);
         stop.run_until_cancelled(timeout(pause, changed)).await;
     }
+}
+
+fn retentions(
+    snapshot: &Snapshot,
+    is_local: impl Fn(ShardUid) -> bool,
+) -> HashMap<ShardUid, Duration> {
+    let mut retentions = HashMap::new();
+    for stream in snapshot
+        .streams
+        .values()
+        .filter(|it| !it.name.is_internal())
+    {
+        let retention = Duration::from_hours(stream.retention_hours.into());
+        let uids = stream.shards.values().map(|shard| shard.uid);
+        retentions.extend(
+            uids.filter(|uid| is_local(*uid))
+                .map(|uid| (uid, retention)),
+        );
+    }
+    retentions
 }
 
 /// Waits until a stream of `before` has another retention period.

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_domain::{InitialState, ShardUid};
 use anabranch_shard::{Scrubber, ShardRegistry, StoreMetrics};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -16,14 +17,34 @@ const START_DELAY: Duration = Duration::from_mins(1);
 /// The pause after a read error.
 const ERROR_BACKOFF: Duration = Duration::from_mins(1);
 
-/// Tries the keys for encryption, and then checks all logs in rounds until `stop` is cancelled.
+/// Checks the ends of the logs of `stored`, and then all logs in rounds until `stop` is cancelled.
 pub(crate) async fn scrub_periodically(
     shards: Arc<ShardRegistry>,
+    stored: Vec<(ShardUid, InitialState)>,
     metrics: StoreMetrics,
     options: ScrubOptions,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(shards.check_keys()).await;
+    let ends = stop.run_until_cancelled(check_log_ends(Arc::clone(&shards), stored));
+    tokio::join!(ends, scrub(shards, metrics, options, &stop));
+}
+
+async fn check_log_ends(shards: Arc<ShardRegistry>, mut unchecked: Vec<(ShardUid, InitialState)>) {
+    loop {
+        unchecked = shards.check_log_ends(unchecked).await;
+        if unchecked.is_empty() {
+            return;
+        }
+        sleep(ERROR_BACKOFF).await;
+    }
+}
+
+async fn scrub(
+    shards: Arc<ShardRegistry>,
+    metrics: StoreMetrics,
+    options: ScrubOptions,
+    stop: &CancellationToken,
+) {
     let Some(rate) = NonZeroU64::new(options.bytes_per_second) else {
         return;
     };

@@ -29,7 +29,7 @@ use tracing::{info, warn};
 
 use super::{StandaloneOptions, retention, scrubbing, series_gc};
 use crate::pipes::{LocalPipes, follow_health};
-use crate::standalone::assemble::Components;
+use crate::standalone::assemble::{Components, stored_shards};
 use crate::standalone::options::{Authentication, ConsoleMode, ConsoleOptions};
 
 /// The admin port serves only probes and metrics scrapes.
@@ -153,6 +153,7 @@ impl RunningServer {
         self.tasks.spawn(storing);
         self.tasks.spawn(scrubbing::scrub_periodically(
             Arc::clone(&components.served.registry),
+            stored_shards(&services.snapshot()),
             components.store_metrics.clone(),
             options.storage.scrub,
             self.stop_background.clone(),

@@ -10,6 +10,7 @@ use anabranch_wire::Action;
 use crate::history::reshards;
 use crate::hot_keys::hottest_keys;
 use crate::overview::{consumers, recent_histories, shards, status};
+use crate::servers::with_tables;
 use crate::shapes::{Autoscaling, StreamDetails};
 use crate::{Readers, Sources, traffic};
 
@@ -26,10 +27,12 @@ pub async fn describe_stream(
     let consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
     let servers = sources.shards.server_problems(sources.snapshot).await;
-    let (status, problems) = status(
+    let servers = with_tables(sources.snapshot, servers, readers.unavailable);
+    let (mut status, problems) = status(
         sources, stream, &histories, &shards, &consumers, &pipes, &servers,
     )
     .await;
+    status.has_unknown_lag |= readers.unavailable.is_some();
     let scaling = sources.catalog.scaling(stream);
     let may_read = allowed.iter().any(|it| it == Action::GetRecords.name());
     let hottest_keys = hottest_keys(sources, stream, &shards, may_read).await;

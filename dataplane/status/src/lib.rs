@@ -48,6 +48,8 @@ pub struct Sources<'a> {
 pub struct Readers<'a> {
     pub lags: &'a [ConsumerLag],
     pub pipes: &'a [shapes::Pipe],
+    /// Why the tables, which have both, cannot be read.
+    pub unavailable: Option<&'a str>,
 }
 
 impl Sources<'_> {

@@ -12,6 +12,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
 use crate::hot_keys::heaviest_share;
+use crate::servers::{with_problems, with_tables};
 use crate::shapes::{
     Consumer, ConsumerKind, ConsumerShard, Lag, Level, Pipe, Problem, ShardStatus, StreamStatus,
     WorstConsumer,
@@ -36,7 +37,8 @@ pub async fn list_streams(
     let histories = recent_histories(sources, streams).await;
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
-    let servers = &sources.shards.server_problems(sources.snapshot).await;
+    let servers = sources.shards.server_problems(sources.snapshot).await;
+    let servers = &with_tables(sources.snapshot, servers, readers.unavailable);
     let (histories, lags, pipes) = (&histories, &lags, &pipes);
     let statuses = streams.iter().map(|stream| {
         let status = async move {
@@ -44,11 +46,12 @@ pub async fn list_streams(
             let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
             let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice));
             let shards = shards(sources, stream, histories);
-            status(
+            let (mut status, _) = status(
                 sources, stream, histories, &shards, &consumers, &pipes, servers,
             )
-            .await
-            .0
+            .await;
+            status.has_unknown_lag |= readers.unavailable.is_some();
+            status
         };
         status.boxed()
     });
@@ -139,7 +142,7 @@ pub(crate) async fn status(
         consumers,
         pipes,
     };
-    let problems = crate::servers::with_problems(stream, servers, problems(&facts));
+    let problems = with_problems(stream, servers, problems(&facts));
     let worst = consumers.iter().filter_map(|it| Some((it, it.lag?)));
     let worst = worst.max_by_key(|(_, lag)| (lag.seconds, lag.records));
     let has_unknown_lag = unknown_lag(&facts).is_some();

@@ -3,10 +3,41 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anabranch_domain::ShardId;
-use anabranch_domain::catalog::Stream;
+use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_shard_api::ServerProblem;
 
 use crate::shapes::{Level, Problem, Screen};
+
+const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their positions there. If the log is damaged, replace the \
+    volume if another pod has an intact replica, and otherwise restore a backup. Puts and gets of streams do not need the tables.";
+
+/// Adds the problems of the tables as problems of all streams: only the tables know which streams have consumers.
+pub(crate) fn with_tables(
+    catalog: &Snapshot,
+    mut servers: Vec<ServerProblem>,
+    unavailable: Option<&str>,
+) -> Vec<ServerProblem> {
+    let internal = catalog.streams.values().filter(|it| it.name.is_internal());
+    let causes = internal.flat_map(|stream| by_cause(stream, &servers));
+    let faults = causes
+        .flat_map(BTreeMap::into_values)
+        .map(|fault| ServerProblem {
+            is_error: fault.is_error,
+            ..ServerProblem::warning(
+                format!("Lease tables and pipes: {}", text(fault)),
+                TABLES_ADVICE,
+            )
+        });
+    let unavailable = unavailable.map(|why| {
+        ServerProblem::error(
+            format!("Consumers and pipes are unknown. {why}"),
+            TABLES_ADVICE,
+        )
+    });
+    let of_tables: Vec<_> = faults.chain(unavailable).collect();
+    servers.extend(of_tables);
+    servers
+}
 
 /// Adds the problems of the processes that store records of `stream` to `others`. The worst is first.
 pub(crate) fn with_problems(

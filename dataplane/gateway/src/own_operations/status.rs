@@ -67,6 +67,33 @@ pub(super) fn sources<'a>(
     }
 }
 
+/// The consumers and pipes of all streams.
+#[derive(Default)]
+struct AllReaders {
+    lags: Arc<[ConsumerLag]>,
+    pipes: Vec<Pipe>,
+    unavailable: Option<String>,
+}
+
+impl AllReaders {
+    /// The status of the streams is needed most while the tables fail.
+    async fn read(services: &Services, caller: &Caller) -> Self {
+        let read = async {
+            let lags = services.lags().await?;
+            let pipes = pipes::all(services, caller, &lags).await?;
+            Ok(Self {
+                lags,
+                pipes,
+                unavailable: None,
+            })
+        };
+        read.await.unwrap_or_else(|error: ApiError| Self {
+            unavailable: Some(error.message.unwrap_or_default()),
+            ..Self::default()
+        })
+    }
+}
+
 pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamList, ApiError> {
     let (snapshot, now) = (services.snapshot(), services.now());
     let may =
@@ -76,27 +103,27 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
         .values()
         .filter(|stream| !stream.name.is_internal() && may(Action::DescribeStreamSummary, stream));
     let visible: Vec<Arc<Stream>> = visible.cloned().collect();
-    let all = services.lags().await?;
-    let pipes = pipes::all(services, caller, &all).await?;
+    let all = AllReaders::read(services, caller).await;
     let may_see_readers = |name: Option<&str>| {
         let stream = name.and_then(|name| snapshot.streams.get(name));
         stream.is_some_and(|stream| may(Action::ListStreamConsumers, stream))
     };
-    let lags: Vec<ConsumerLag> = (all.iter())
+    let lags: Vec<ConsumerLag> = (all.lags.iter())
         .filter(|lag| may_see_readers(lag.stream.as_ref().map(StreamName::as_str)))
         .cloned()
         .collect();
-    let pipes: Vec<Pipe> = (pipes.into_iter())
+    let pipes: Vec<Pipe> = (all.pipes.into_iter())
         .filter(|pipe| may_see_readers(Some(&pipe.stream_name)))
         .collect();
     let readers = Readers {
         lags: &lags,
         pipes: &pipes,
+        unavailable: all.unavailable.as_deref(),
     };
     let sources = sources(services, &snapshot, now);
     let mut streams = list_streams(sources, readers, &visible).await;
     for status in &mut streams {
-        consider_possible_consumers(status, &all);
+        consider_possible_consumers(status, &all.lags);
     }
     Ok(StreamList {
         now: now.as_millis(),
@@ -116,23 +143,26 @@ pub(super) async fn describe(
     let may_see_readers = allowed
         .iter()
         .any(|it| it == Action::ListStreamConsumers.name());
-    let (mut lags, mut pipes) = (Vec::new(), Vec::new());
-    let mut all = Arc::default();
-    if may_see_readers {
-        all = services.lags().await?;
-        pipes = pipes::all(services, caller, &all).await?;
-        pipes.retain(|pipe| pipe.stream_name == stream.name.as_str());
-        let of_stream = all.iter();
-        let of_stream = of_stream.filter(|lag| lag.stream.as_ref() == Some(&stream.name));
-        lags = of_stream.cloned().collect();
-    }
+    let all = if may_see_readers {
+        AllReaders::read(services, caller).await
+    } else {
+        AllReaders::default()
+    };
+    let mut pipes = all.pipes;
+    pipes.retain(|pipe| pipe.stream_name == stream.name.as_str());
+    let lags = all
+        .lags
+        .iter()
+        .filter(|lag| lag.stream.as_ref() == Some(&stream.name));
+    let lags: Vec<_> = lags.cloned().collect();
     let readers = Readers {
         lags: &lags,
         pipes: &pipes,
+        unavailable: all.unavailable.as_deref(),
     };
     let sources = sources(services, &snapshot, now);
     let mut details = describe_stream(sources, readers, stream, allowed).await;
-    consider_possible_consumers(&mut details.stream, &all);
+    consider_possible_consumers(&mut details.stream, &all.lags);
     Ok(details)
 }
 

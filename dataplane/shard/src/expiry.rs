@@ -1,0 +1,87 @@
+//! Keeps a new leader from serving records that the old one has trimmed.
+//!
+//! Each replica trims once in a retention interval, at its own moment. So at its first read in a term, a replica hides what a
+//! trim would delete now. **Invariant:** it goes by its own guarded clock only, and its next trim deletes what it has hidden.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anabranch_raft::Group;
+use anabranch_shard_api::{ReadError, ReadFrom, Resume};
+
+use crate::locate::locate;
+use crate::registry::Shared;
+
+#[derive(Clone, Copy)]
+struct Hidden {
+    term: u64,
+    /// The first record that is not hidden.
+    start: Resume,
+}
+
+/// The expired records of one replica that are not trimmed yet.
+#[derive(Default)]
+pub(crate) struct Expiry(Mutex<Option<Hidden>>);
+
+impl Expiry {
+    fn lock(&self) -> MutexGuard<'_, Option<Hidden>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The index after the hidden entries. A time would also cover the records that arrive after the clock is set back.
+    pub(crate) fn hidden_end(&self) -> u64 {
+        self.lock().map_or(0, |it| it.start.log_index)
+    }
+
+    /// Moves `resume` past the hidden records. The log must be loaded.
+    pub(crate) async fn skip(
+        &self,
+        group: &Group,
+        shared: &Shared,
+        resume: Resume,
+    ) -> Result<Resume, ReadError> {
+        let Some(term) = group.replicated_term() else {
+            return Ok(resume);
+        };
+        let is_current = self.lock().is_some_and(|it| it.term >= term);
+        if !is_current {
+            self.hide(group, shared, term).await?;
+        }
+        Ok(self.lock().map_or(resume, |it| later(resume, it.start)))
+    }
+
+    async fn hide(&self, group: &Group, shared: &Shared, term: u64) -> Result<(), ReadError> {
+        let retention = {
+            let all = shared.retentions.read();
+            let all = all.unwrap_or_else(PoisonError::into_inner);
+            all.get(&group.journal().shard()).copied()
+        };
+        let Some(retention) = retention else {
+            return Ok(());
+        };
+        let horizon = shared.clock.horizon(retention);
+        let start = match locate(group.journal(), ReadFrom::Timestamp(horizon)).await {
+            // Damage to an old entry must not fail the readers of newer ones.
+            Err(error) if error.is_damage() => Resume {
+                log_index: 0,
+                ordinal: 0,
+            },
+            located => located?,
+        };
+        let mut hidden = self.lock();
+        *hidden = Some(match *hidden {
+            None => Hidden { term, start },
+            Some(earlier) => Hidden {
+                term: term.max(earlier.term),
+                start: later(start, earlier.start),
+            },
+        });
+        Ok(())
+    }
+}
+
+fn later(one: Resume, other: Resume) -> Resume {
+    Resume {
+        log_index: one.log_index.max(other.log_index),
+        ordinal: one.ordinal.max(other.ordinal),
+    }
+}

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::objects::{Change, Event, Objects};
+use crate::objects::{Change, Event, Objects, without_managed_fields};
 use crate::writes::{Kind, Verb, Write};
 
 const FIELD_MANAGER: &str = "anabranch";
@@ -194,7 +194,7 @@ where
             };
         }
     };
-    let object = written.map_err(write_error)?;
+    let object = without_managed_fields(written.map_err(write_error)?);
     if let Some(version) = object.resource_version() {
         versions.insert(key, version);
     }

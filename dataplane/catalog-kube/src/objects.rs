@@ -237,6 +237,13 @@ fn apply<T: kube::Resource<DynamicType = ()>>(
     touched
 }
 
+/// Drops `metadata.managedFields`, which nothing here reads. It takes most of the memory of a `Shard`, and every process
+/// keeps all shards of its namespace until they expire.
+pub(crate) fn without_managed_fields<T: kube::Resource>(mut object: T) -> T {
+    object.meta_mut().managed_fields = None;
+    object
+}
+
 /// Removes an object by name and UID. A newer object with the same name stays.
 fn remove<T: kube::Resource<DynamicType = ()>>(kind: &mut Kind<T>, meta: &ObjectMeta) -> Option<T> {
     let name = meta.name.as_ref()?;

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tracing::{debug, warn};
 
 use super::{Role, Shared, account};
-use crate::objects::{Change, Event};
+use crate::objects::{Change, Event, without_managed_fields};
 
 const KINDS: [&str; 5] = [
     "DataStream",
@@ -250,7 +250,7 @@ fn parsed<T: Resource<DynamicType = ()>>(
 ) -> Option<T> {
     let name = guarded.name_any();
     match guarded.0 {
-        Ok(object) => Some(object),
+        Ok(object) => Some(without_managed_fields(object)),
         Err(unreadable) => {
             warn!(kind, name, %unreadable, "ignored a custom resource that this release cannot parse");
             None

@@ -24,7 +24,8 @@ const CONCURRENT_TASKS_MAX: usize = 64;
 /// The backoff after the first failure. It doubles with each further failure.
 const RETRY_WAIT_MIN: Duration = Duration::from_millis(50);
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
-/// A shorter limit for new streams, because clients wait for them. In a cluster, their pods may still be starting.
+/// A shorter limit for new streams and reshards, because clients wait for them. In a cluster, each batch of new shards
+/// fails until it is assigned to pods and has elected its leaders.
 const CREATION_RETRY_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The longest time between two checks of a stream with a future task. It bounds the delay after a clock jump.
 const RECHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -195,7 +196,7 @@ impl Reconciler {
         self.busy.insert(context.uid);
         let executor = Arc::clone(&self.executor);
         let retry_wait_max = match task {
-            Task::Activate { .. } => CREATION_RETRY_WAIT_MAX,
+            Task::Activate { .. } | Task::Reshard => CREATION_RETRY_WAIT_MAX,
             _ => RETRY_WAIT_MAX,
         };
         self.tasks.spawn(async move {

@@ -1,10 +1,10 @@
 //! Reads what the operator's autoscaler reports in the status of a `DataStream`. Pure.
 
 use anabranch_catalog::autoscaler::ScalingReport;
-use anabranch_crds::condition::{ConditionStatus, ConditionType};
-use anabranch_crds::{DataStream, labels};
+use anabranch_crds::DataStream;
+use anabranch_crds::condition::{ConditionStatus, ConditionType, find};
+use anabranch_crds::schedule::ScheduleState;
 use anabranch_domain::quota::{ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX};
-use kube::ResourceExt as _;
 
 use crate::projection::time;
 
@@ -13,17 +13,15 @@ pub(crate) fn report(object: &DataStream) -> Option<ScalingReport> {
     let status = object.status.as_ref()?;
     let observed = status.autoscaling.as_ref()?;
     let spec = object.spec.autoscaling.as_ref();
-    let paused = object.annotations().get(labels::AUTOSCALING_PAUSED);
-    let holding = |kind: ConditionType| {
-        let mut conditions = status.conditions.iter();
-        let condition =
-            conditions.find(|it| it.kind == kind && it.status == ConditionStatus::True)?;
+    let message = |kind: ConditionType, expected: ConditionStatus| {
+        let condition = find(&status.conditions, kind).filter(|it| it.status == expected)?;
         Some(condition.message.clone())
     };
+    let holding = |kind| message(kind, ConditionStatus::True);
     let percent = observed.throttled.as_deref().unwrap_or_default();
     let percent: f64 = percent.trim_end_matches('%').parse().unwrap_or(0.0);
     Some(ScalingReport {
-        is_paused: paused.is_some_and(|value| value == "true"),
+        is_paused: object.is_autoscaling_paused(),
         is_dry_run: spec.is_some_and(|spec| spec.dry_run),
         min_shards: spec.map_or(ON_DEMAND_SHARD_COUNT_DEFAULT, |spec| spec.min_shards),
         max_shards: spec.map_or(ON_DEMAND_SHARD_COUNT_MAX, |spec| spec.max_shards),
@@ -38,5 +36,10 @@ pub(crate) fn report(object: &DataStream) -> Option<ScalingReport> {
         last_decision: observed.last_decision.clone(),
         last_decision_at: observed.last_decision_at.map(time),
         next_merge_at: observed.next_merge_at.map(time),
+        windows: ScheduleState {
+            active: observed.active_window.clone(),
+            next: observed.next_window.clone(),
+        },
+        invalid_windows: message(ConditionType::ScheduleValid, ConditionStatus::False),
     })
 }

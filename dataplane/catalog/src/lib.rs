@@ -65,8 +65,8 @@ pub trait Catalog: Send + Sync + 'static {
         None
     }
 
-    /// Takes a report of the autoscaler in this process.
-    fn report_scaling(&self, _stream: &Stream, _report: ScalingReport) {}
+    /// Takes a report of the autoscaler in this process. `None` if it does not scale the stream.
+    fn report_scaling(&self, _stream: &Stream, _report: Option<ScalingReport>) {}
 }
 
 /// Why a change failed.

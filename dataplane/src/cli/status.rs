@@ -7,10 +7,12 @@ use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, align_columns, group_digits,
     print_line,
 };
-use anabranch_client::{Kinesis, Operation};
+use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_status::shapes::{
-    Consumer, Lag, Level, Pipe, Rates, ShardStatus, StreamDetails, StreamList, StreamStatus,
+    Autoscaling, Consumer, Lag, Level, Pipe, Rates, ScheduledWindow, ShardStatus, StreamDetails,
+    StreamList, StreamStatus,
 };
+use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::json;
 
@@ -159,14 +161,7 @@ fn describe(details: &StreamDetails) -> String {
         parts.push(problems.join("\n"));
     }
     if let Some(autoscaling) = &details.autoscaling {
-        let decision = autoscaling.last_decision.as_deref();
-        parts.push(format!(
-            "Autoscaler: {} to {} shards, the load requires {}. {}",
-            autoscaling.min_shards,
-            autoscaling.max_shards,
-            autoscaling.recommended_shards,
-            decision.map_or_else(String::new, |it| format!("Last decision: {}", to.field(it)))
-        ));
+        parts.push(autoscaler(autoscaling, to));
     }
     if let Some(hottest) = &details.hottest_keys
         && let Some(key) = hottest.keys.first()
@@ -186,6 +181,33 @@ fn describe(details: &StreamDetails) -> String {
         parts.push(pipes(&details.pipes));
     }
     parts.join("\n\n")
+}
+
+fn autoscaler(it: &Autoscaling, to: Destination) -> String {
+    let time = |millis: u64| rfc3339(Timestamp(i64::try_from(millis).unwrap_or(i64::MAX)));
+    let window = |it: &ScheduledWindow| {
+        let (start, end) = (time(it.start), time(it.end));
+        format!(
+            "{}, at least {} shards from {start} to {end}",
+            it.name, it.min_shards
+        )
+    };
+    let facts = [
+        ("Waits", it.waiting.clone()),
+        ("Active window", it.active_window.as_ref().map(window)),
+        ("Next window", it.next_window.as_ref().map(window)),
+        ("Schedule", it.invalid_windows.clone()),
+        ("Last decision", it.last_decision.clone()),
+        ("Next merge", it.next_merge_at.map(time)),
+    ];
+    let mut lines = vec![format!(
+        "Autoscaler: {} to {} shards, the load requires {}.",
+        it.min_shards, it.max_shards, it.recommended_shards
+    )];
+    for (title, text) in facts {
+        lines.extend(text.map(|text| format!("  {title}: {}", to.field(&text))));
+    }
+    lines.join("\n")
 }
 
 fn shards(shards: &[ShardStatus]) -> String {

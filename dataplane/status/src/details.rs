@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_catalog::autoscaler::ScalingReport;
+use anabranch_catalog::autoscaler::{ScalingReport, WindowStatus};
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Stream;
 use anabranch_wire::Action;
@@ -11,7 +11,7 @@ use crate::history::reshards;
 use crate::hot_keys::hottest_keys;
 use crate::overview::{consumers, recent_histories, shards, status};
 use crate::servers::with_tables;
-use crate::shapes::{Autoscaling, StreamDetails};
+use crate::shapes::{Autoscaling, ScheduledWindow, StreamDetails};
 use crate::{Readers, Sources, traffic};
 
 /// The details of `stream`. `readers` has those of this stream only, and `allowed` the operations of the caller.
@@ -70,5 +70,17 @@ fn autoscaling(report: ScalingReport, stream: &Stream) -> Autoscaling {
         last_decision: report.last_decision,
         last_decision_at: report.last_decision_at.map(Timestamp::as_millis),
         next_merge_at: report.next_merge_at.map(Timestamp::as_millis),
+        active_window: report.windows.active.map(window),
+        next_window: report.windows.next.map(window),
+        invalid_windows: report.invalid_windows,
+    }
+}
+
+fn window(window: WindowStatus) -> ScheduledWindow {
+    ScheduledWindow {
+        name: window.name,
+        min_shards: window.min_shards,
+        start: window.start.as_millis(),
+        end: window.end.as_millis(),
     }
 }

@@ -212,7 +212,11 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     };
     if let Some(limit) = &scaling.limited {
         let needed = scaling.recommended_shards;
-        let text = format!("The load requires {needed} shards, but a limit is reached.");
+        let text = if needed as usize > facts.shards.len() {
+            format!("The load requires {needed} shards, but a limit is reached.")
+        } else {
+            "The autoscaler has reached a limit.".to_owned()
+        };
         let level = if is_throttled {
             Level::Error
         } else {

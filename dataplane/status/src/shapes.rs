@@ -255,6 +255,21 @@ pub struct Autoscaling {
     pub last_decision: Option<String>,
     pub last_decision_at: Option<u64>,
     pub next_merge_at: Option<u64>,
+    /// The window of the schedule whose minimum applies, also during its lead time.
+    pub active_window: Option<ScheduledWindow>,
+    pub next_window: Option<ScheduledWindow>,
+    /// The windows that are ignored, and why.
+    pub invalid_windows: Option<String>,
+}
+
+/// One occurrence of a window of the autoscaler's schedule.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ScheduledWindow {
+    pub name: String,
+    pub min_shards: u32,
+    pub start: u64,
+    pub end: u64,
 }
 
 /// The shards of a stream over time.

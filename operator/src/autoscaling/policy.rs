@@ -1,11 +1,9 @@
 //! The autoscaling settings of a `DataStream` object. Pure.
 
-use anabranch_catalog::autoscaler;
+use anabranch_catalog::autoscaler::ScalingSettings;
+use anabranch_crds::DataStream;
 use anabranch_crds::quantity::Rate;
-use anabranch_crds::{DataStream, labels};
-use anabranch_domain::autoscale::{Policy, WriteLimits};
-use anabranch_domain::catalog::Stream;
-use kube::ResourceExt as _;
+use anabranch_domain::autoscale::WriteLimits;
 
 /// The write limits of one shard.
 pub(super) fn limits(object: &DataStream) -> WriteLimits {
@@ -19,12 +17,10 @@ pub(super) fn limits(object: &DataStream) -> WriteLimits {
     }
 }
 
-/// None where autoscaling is off.
-pub(super) fn policy(object: &DataStream, stream: &Stream, limits: &WriteLimits) -> Option<Policy> {
-    let spec = object.spec.autoscaling.as_ref();
-    let paused = object.annotations().get(labels::AUTOSCALING_PAUSED);
-    Some(Policy {
-        is_paused: paused.is_some_and(|value| value == "true"),
-        ..autoscaler::policy(spec, stream, limits)?
-    })
+pub(super) fn settings(object: &DataStream) -> ScalingSettings<'_> {
+    ScalingSettings {
+        autoscaling: object.spec.autoscaling.as_ref(),
+        is_paused: object.is_autoscaling_paused(),
+        warm_throughput_mibps: object.spec.warm_throughput_mibps,
+    }
 }

@@ -143,7 +143,8 @@ impl Autoscaling {
         let name = object.name_any();
         let stream = self.catalog.stream_of(&name).filter(|it| it.is_serving())?;
         let limits = policy::limits(object);
-        let Some(policy) = policy::policy(object, &stream, &limits) else {
+        let Some(policy) = policy::settings(object).policy(&stream, &limits, self.clock.now())
+        else {
             self.status_cache.write(&name, StreamReport::default());
             return None;
         };
@@ -216,6 +217,7 @@ impl Autoscaling {
         let report = status::report(
             &decision,
             &self.observer.sources(scaled.shards.values(), now),
+            policy::settings(object).windows(now),
             state.persisted.clone(),
             reported.or(status_of(object)),
             now,
@@ -253,7 +255,7 @@ impl ScaledStream<'_> {
             policy: self.policy.clone(),
             limits: self.limits,
             headroom: headroom(snapshot, &self.stream, free_shards),
-            is_dry_run: is_dry_run(self.object),
+            is_dry_run: policy::settings(self.object).is_dry_run(),
         }
     }
 }
@@ -272,11 +274,6 @@ impl StreamState {
             persisted,
         }
     }
-}
-
-fn is_dry_run(object: &DataStream) -> bool {
-    let spec = object.spec.autoscaling.as_ref();
-    spec.is_some_and(|spec| spec.dry_run)
 }
 
 fn status_of(object: &DataStream) -> Option<&AutoscalingStatus> {

@@ -4,7 +4,8 @@ use anabranch_catalog::autoscaler::{DRY_RUN, ScalingAction, ScalingDecision};
 use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_domain::autoscale::Plan;
+use anabranch_crds::schedule::ScheduleState;
+use anabranch_domain::autoscale::{Limit, Plan};
 use anabranch_domain::{PodName, Timestamp};
 
 use super::pod_load::NoReports;
@@ -26,6 +27,7 @@ pub(super) struct Sources {
 pub(super) fn report(
     decision: &ScalingDecision,
     sources: &Sources,
+    windows: ScheduleState,
     memory: Option<String>,
     before: Option<&AutoscalingStatus>,
     now: Timestamp,
@@ -36,7 +38,11 @@ pub(super) fn report(
             metrics(&decision.plan, sources),
             hot_key(decision),
         ],
-        status: Some(status(decision, memory, before, now)),
+        status: Some(AutoscalingStatus {
+            active_window: windows.active,
+            next_window: windows.next,
+            ..status(decision, memory, before, now)
+        }),
     }
 }
 
@@ -88,6 +94,9 @@ fn time(at: Timestamp) -> Option<Time> {
 fn scaling_limited(decision: &ScalingDecision) -> ConditionUpdate {
     let kind = ConditionType::ScalingLimited;
     match decision.plan.limited_by {
+        Some(limit @ Limit::Consumer) => {
+            ConditionUpdate::holds(kind, Reason::LimitReached, limit.to_string())
+        }
         Some(limit) => ConditionUpdate::holds(
             kind,
             Reason::LimitReached,

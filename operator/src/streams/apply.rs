@@ -209,6 +209,12 @@ pub(super) async fn write_status(
     patch_status(streams, object, stream.as_deref(), decision, &health).await
 }
 
+const AUTOSCALER_CONDITIONS: [ConditionType; 3] = [
+    ConditionType::ScalingLimited,
+    ConditionType::MetricsAvailable,
+    ConditionType::HotKey,
+];
+
 async fn patch_status(
     streams: &StreamController,
     object: &DataStream,
@@ -218,10 +224,12 @@ async fn patch_status(
 ) -> anyhow::Result<()> {
     let now = Time::from_millis(SystemClock.now().as_millis())?;
     let mut conditions = conditions(object, stream, decision, health, now);
-    let report = streams
-        .autoscaling_reports
-        .read(&object.name_any())
-        .unwrap_or_default();
+    let report = streams.autoscaling_reports.read(&object.name_any());
+    let is_autoscaling_off = report.as_ref().is_some_and(|it| it.status.is_none());
+    if is_autoscaling_off {
+        conditions.retain(|it| !AUTOSCALER_CONDITIONS.contains(&it.kind));
+    }
+    let report = report.unwrap_or_default();
     for update in report.conditions {
         record(&mut conditions, update, object.metadata.generation, now);
     }
@@ -246,6 +254,8 @@ async fn patch_status(
         .filter(|current| Some(current) != previous.autoscaling.as_ref())
     {
         status["autoscaling"] = autoscaling_patch(&current);
+    } else if is_autoscaling_off && previous.autoscaling.is_some() {
+        status["autoscaling"] = Value::Null;
     }
     let consumer_lag = stream.and_then(|stream| streams.consumer_lags.of(&stream.name));
     if consumer_lag != previous.consumer_lag {
@@ -273,7 +283,7 @@ async fn patch_status(
 fn autoscaling_patch(status: &AutoscalingStatus) -> Value {
     let mut patch = json!({
         "load": null, "throttled": null, "lastDecision": null, "lastDecisionAt": null, "holding": null,
-        "nextMergeAt": null, "memory": null,
+        "nextMergeAt": null, "activeWindow": null, "nextWindow": null, "memory": null,
     });
     if let (Some(fields), Value::Object(present)) = (patch.as_object_mut(), json!(status)) {
         fields.extend(present);

@@ -42,20 +42,16 @@ pub(super) fn stream_loads(
 
 /// The policy of an on-demand stream without an `autoscaling` section. The shard counts are those of AWS, but the
 /// maximum never takes away shards that the stream has or that its warm throughput needs.
-pub(crate) fn on_demand_policy(stream: &Stream, limits: &WriteLimits) -> Policy {
-    let warm_shards = warm_shards(stream, limits);
+pub(crate) fn on_demand_policy(stream: &Stream, warm_shards: u32) -> Policy {
     let max_shards = ON_DEMAND_SHARD_COUNT_MAX
         .max(warm_shards)
         .max(stream.open_shard_count());
-    Policy {
-        warm_shards,
-        ..Policy::new(ON_DEMAND_SHARD_COUNT_DEFAULT, max_shards)
-    }
+    Policy::new(ON_DEMAND_SHARD_COUNT_DEFAULT, max_shards)
 }
 
-/// The number of shards that a stream's warm throughput requires.
-pub(crate) fn warm_shards(stream: &Stream, limits: &WriteLimits) -> u32 {
-    let bytes = u64::from(stream.warm_throughput_mibps.unwrap_or(0)) << 20;
+/// The number of shards that a warm throughput requires.
+pub(crate) fn warm_shards(mibps: u32, limits: &WriteLimits) -> u32 {
+    let bytes = u64::from(mibps) << 20;
     let shards = limits
         .bytes_per_sec
         .map_or(0, |limit| bytes.div_ceil(limit.max(1)));

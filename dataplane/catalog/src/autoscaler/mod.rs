@@ -15,9 +15,10 @@ mod report;
 mod standalone;
 mod stream_autoscaler;
 
+pub use anabranch_crds::data_stream::WindowStatus;
 pub use consumer_lags::ConsumerLags;
 pub use loads::headroom;
-pub use policy::policy;
+pub use policy::ScalingSettings;
 pub use report::{DRY_RUN, ScalingReport};
 pub use standalone::Autoscaler;
 pub use stream_autoscaler::{

@@ -2,27 +2,61 @@
 
 use std::time::Duration;
 
+use anabranch_crds::Time;
 use anabranch_crds::data_stream::{
     Autoscaling, AutoscalingStrategy, HotKeyPolicy, ScalingPolicyKind, ScalingRules, SelectPolicy,
 };
-use anabranch_domain::autoscale::{self, Policy, RatePolicy, RateUnit, Strategy, WriteLimits};
+use anabranch_crds::schedule::{Schedule, ScheduleState};
+use anabranch_domain::Timestamp;
+use anabranch_domain::autoscale::{
+    self, Policy, RatePolicy, RateUnit, ScheduledMinimum, Strategy, WriteLimits,
+};
 use anabranch_domain::catalog::{Stream, StreamMode};
 
 use super::loads::{on_demand_policy, warm_shards};
 
-/// The policy of `stream`. None for a provisioned stream without an `autoscaling` section: its owner sets the shard
-/// count.
-pub fn policy(
-    desired: Option<&Autoscaling>,
-    stream: &Stream,
-    limits: &WriteLimits,
-) -> Option<Policy> {
-    match desired {
-        Some(desired) => Some(Policy {
-            warm_shards: warm_shards(stream, limits),
-            ..from_spec(desired)
-        }),
-        None => (stream.mode == StreamMode::OnDemand).then(|| on_demand_policy(stream, limits)),
+/// What the manifest of a stream says about its autoscaling. The default is for a stream without a manifest.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ScalingSettings<'a> {
+    pub autoscaling: Option<&'a Autoscaling>,
+    pub is_paused: bool,
+    /// Applies if it is more than that of the stream in the catalog.
+    pub warm_throughput_mibps: Option<u32>,
+}
+
+impl ScalingSettings<'_> {
+    /// The policy of `stream` at `now`. None for a provisioned stream without an `autoscaling` section: its owner sets
+    /// the shard count.
+    pub fn policy(&self, stream: &Stream, limits: &WriteLimits, now: Timestamp) -> Option<Policy> {
+        let warm_mibps = stream.warm_throughput_mibps.max(self.warm_throughput_mibps);
+        let warm_shards = warm_shards(warm_mibps.unwrap_or(0), limits);
+        let policy = match self.autoscaling {
+            Some(desired) => from_spec(desired),
+            None if stream.mode == StreamMode::OnDemand => on_demand_policy(stream, warm_shards),
+            None => return None,
+        };
+        let scheduled = self.windows(now).active.map(|window| ScheduledMinimum {
+            name: window.name,
+            shards: window.min_shards,
+        });
+        Some(Policy {
+            warm_shards,
+            scheduled,
+            is_paused: self.is_paused,
+            ..policy
+        })
+    }
+
+    /// The active and the next window of the schedule.
+    pub fn windows(&self, now: Timestamp) -> ScheduleState {
+        match (self.autoscaling, Time::from_millis(now.as_millis())) {
+            (Some(autoscaling), Ok(now)) => Schedule::of(autoscaling).at(now),
+            _ => ScheduleState::default(),
+        }
+    }
+
+    pub fn is_dry_run(&self) -> bool {
+        self.autoscaling.is_some_and(|it| it.dry_run)
     }
 }
 

@@ -1,11 +1,15 @@
 //! What the autoscaler saw and decided for a stream, for users.
 
+use anabranch_crds::schedule::ScheduleState;
 use anabranch_domain::Timestamp;
+use anabranch_domain::catalog::Stream;
 
 use super::{ScalingAction, ScalingDecision, ScalingTarget};
 
 /// The start of `last_decision` if the decision was not carried out.
 pub const DRY_RUN: &str = "dry run, not carried out";
+/// The first words of the autoscaler's reasons.
+const TRIGGERS: [&str; 3] = ["WriteLoad", "ConsumerLag", "ShardCountOutOfRange"];
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ScalingReport {
@@ -29,6 +33,9 @@ pub struct ScalingReport {
     pub last_decision: Option<String>,
     pub last_decision_at: Option<Timestamp>,
     pub next_merge_at: Option<Timestamp>,
+    pub windows: ScheduleState,
+    /// The windows of the schedule that are ignored, and why.
+    pub invalid_windows: Option<String>,
 }
 
 impl ScalingReport {
@@ -36,11 +43,13 @@ impl ScalingReport {
     pub(super) fn of(
         target: &ScalingTarget<'_>,
         decision: &ScalingDecision,
+        windows: ScheduleState,
         before: Option<&Self>,
         now: Timestamp,
     ) -> Self {
         let plan = &decision.plan;
         let (text, at) = match &decision.action {
+            ScalingAction::None if before.is_none() => last_reshard(target.stream).unzip(),
             ScalingAction::None => (None, None),
             ScalingAction::Reshard(change) => (Some(change.reason.clone()), Some(now)),
             ScalingAction::DryRun(change) => {
@@ -50,7 +59,7 @@ impl ScalingReport {
         Self {
             is_paused: target.policy.is_paused,
             is_dry_run: target.is_dry_run,
-            min_shards: target.policy.floor(),
+            min_shards: target.policy.min_shards,
             max_shards: target.policy.max_shards,
             recommended_shards: plan.desired_shards,
             load: plan.load,
@@ -61,6 +70,16 @@ impl ScalingReport {
             last_decision: text.or_else(|| before?.last_decision.clone()),
             last_decision_at: at.or_else(|| before?.last_decision_at),
             next_merge_at: plan.next_merge_at,
+            windows,
+            invalid_windows: None,
         }
     }
+}
+
+/// The reason and the time of the autoscaler's newest reshard: the last decision of an earlier process.
+fn last_reshard(stream: &Stream) -> Option<(String, Timestamp)> {
+    let reshards = stream.reshards.values();
+    let own = reshards.filter(|it| TRIGGERS.iter().any(|word| it.reason.starts_with(word)));
+    let newest = own.max_by_key(|it| it.id.number())?;
+    Some((newest.reason.clone(), newest.created))
 }

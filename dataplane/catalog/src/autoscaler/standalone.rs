@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
-    ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingReport, ScalingTarget,
-    StreamAutoscaler, headroom, policy,
+    ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingReport, ScalingSettings,
+    ScalingTarget, StreamAutoscaler, headroom,
 };
 use crate::Catalog;
 use crate::shard_limits::effective_limits;
@@ -119,8 +119,9 @@ impl Autoscaler {
             let decision = self.decide(target, now);
             self.log_hot_keys(target.stream, &decision.plan);
             let before = self.catalog.scaling(target.stream);
-            let report = ScalingReport::of(target, &decision, before.as_ref(), now);
-            self.catalog.report_scaling(target.stream, report);
+            let windows = self.settings(target.stream).windows(now);
+            let report = ScalingReport::of(target, &decision, windows, before.as_ref(), now);
+            self.catalog.report_scaling(target.stream, Some(report));
             has_change |= decision.action.is_reshard();
             match decision.action {
                 ScalingAction::None => {}
@@ -162,19 +163,33 @@ impl Autoscaler {
         autoscaler.decide(target, observation, &sketches, now)
     }
 
+    fn settings(&self, stream: &Stream) -> ScalingSettings<'_> {
+        let desired = self.desired_streams.get(stream.name.as_str());
+        desired.map_or_else(ScalingSettings::default, |desired| ScalingSettings {
+            autoscaling: desired.autoscaling.as_ref(),
+            is_paused: desired.is_autoscaling_paused,
+            warm_throughput_mibps: desired.warm_throughput_mibps,
+        })
+    }
+
+    /// `None` for a stream that is not autoscaled. This also clears its report.
     fn target<'a>(&self, snapshot: &Snapshot, stream: &'a Stream) -> Option<ScalingTarget<'a>> {
         let desired = self.desired_streams.get(stream.name.as_str());
         let defaults = self.shards.default_limits();
         let limits = WriteLimits::of(&desired.map_or(defaults, |desired| {
             effective_limits(desired.shard_limits, defaults)
         }));
-        let autoscaling = desired.and_then(|desired| desired.autoscaling.as_ref());
+        let settings = self.settings(stream);
+        let Some(policy) = settings.policy(stream, &limits, self.clock.now()) else {
+            self.catalog.report_scaling(stream, None);
+            return None;
+        };
         Some(ScalingTarget {
             stream,
-            policy: policy(autoscaling, stream, &limits)?,
+            policy,
             limits,
             headroom: headroom(snapshot, stream, None),
-            is_dry_run: autoscaling.is_some_and(|it| it.dry_run),
+            is_dry_run: settings.is_dry_run(),
         })
     }
 

@@ -132,7 +132,11 @@ impl Catalog for LocalCatalog {
         self.state.scaling().get(&stream.uid).cloned()
     }
 
-    fn report_scaling(&self, stream: &Stream, report: ScalingReport) {
+    fn report_scaling(&self, stream: &Stream, report: Option<ScalingReport>) {
+        let Some(report) = report else {
+            self.state.scaling().remove(&stream.uid);
+            return;
+        };
         let streams = self.snapshot();
         let mut reports = self.state.scaling();
         reports.insert(stream.uid, report);

@@ -8,7 +8,7 @@ use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus, ch
 use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
 use anabranch_process::Entropy;
 use anabranch_shard_api::KeyFile;
-use tracing::{info, warn};
+use tracing::info;
 
 use super::plan;
 use crate::manifests::plan::PlanError;
@@ -50,20 +50,12 @@ pub async fn apply(
     desired_streams: &[DesiredStream],
 ) -> Result<(), ApplyError> {
     for desired in desired_streams {
-        warn_about_unsupported_fields(desired);
         validate(applier, desired)?;
     }
     for desired in desired_streams {
         apply_stream(applier, desired).await?;
     }
     Ok(())
-}
-
-fn warn_about_unsupported_fields(desired: &DesiredStream) {
-    if desired.warm_throughput_mibps.is_some() {
-        let field = "warmThroughputMiBps";
-        warn!(stream = %desired.stream_name, field, "manifest field has no effect on a standalone server");
-    }
 }
 
 /// Validates the fields that the catalog does not validate, or not with their names.

@@ -214,12 +214,14 @@ fn policy_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
     }
 }
 
-/// A stream keeps its shard count if the manifest sets none. With autoscaling, the manifest's number applies only to
-/// the creation of the stream, and later only the minimum and the maximum apply.
+/// A stream keeps its shard count if the manifest sets none. With autoscaling or on demand, the manifest's number applies
+/// only to the creation of the stream. Later only the minimum and the maximum apply, unless the autoscaler must not act.
 fn shard_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
     let open = stream.open_shard_count();
     let requested = match &desired.autoscaling {
+        Some(bounds) if bounds.dry_run || desired.is_autoscaling_paused => None,
         Some(bounds) => Some(open.clamp(bounds.min_shards, bounds.max_shards)),
+        None if desired.mode == CapacityMode::OnDemand => None,
         None => desired.shards,
     };
     let target = requested.filter(|shards| *shards != open)?;

@@ -115,7 +115,8 @@ fn after_a_plan_is_applied_only_its_reshard_is_left() {
     let spec = json!({
         "retention": "48h", "mode": "OnDemand", "maxRecordSize": "4Mi", "tags": { "new": "1" },
         "recordDistribution": "Auto", "shardLevelMetrics": ["IncomingBytes", "OutgoingBytes"],
-        "encryption": { "keyId": "alias/a" }, "resourcePolicy": { "Statement": [] }, "shards": 5,
+        "encryption": { "keyId": "alias/a" }, "resourcePolicy": { "Statement": [] },
+        "autoscaling": { "minShards": 5, "maxShards": 8 },
     });
     let before = catalog();
     let after = planned(&spec, &before)

@@ -77,6 +77,8 @@ export type HashKeyRange = { StartingHashKey: string; EndingHashKey: string };
 
 export type OpenShard = Rates & HashKeyRange & { ShardId: string; Load: number; OpenedAt: number };
 
+export type ScheduledWindow = { Name: string; MinShards: number; Start: number; End: number };
+
 export type Autoscaling = {
   IsPaused: boolean;
   IsDryRun: boolean;
@@ -92,6 +94,9 @@ export type Autoscaling = {
   LastDecision: string | null;
   LastDecisionAt: number | null;
   NextMergeAt: number | null;
+  ActiveWindow: ScheduledWindow | null;
+  NextWindow: ScheduledWindow | null;
+  InvalidWindows: string | null;
 };
 
 export type Action =

@@ -1,6 +1,6 @@
 /** What the autoscaler of a stream sees, what it did, and what it would do. */
 
-import type { Autoscaling, HotKey, StreamDetails } from '../api/types';
+import type { Autoscaling, HotKey, ScheduledWindow, StreamDetails } from '../api/types';
 import { CopyButton } from '../components/copy-button';
 import { LevelMark } from '../components/level';
 import { Ago, Time } from '../components/time';
@@ -63,7 +63,7 @@ function Decision({ autoscaling: it, keys, now }: { autoscaling: Autoscaling; ke
       </header>
       <div class="body">
         <Scale autoscaling={it} />
-        {[it.Limited && shorten(it.Limited), ...it.HotKeys.map((finding) => aboutHotKey(finding, keys))].map(
+        {[it.Limited && shorten(it.Limited), it.InvalidWindows, ...it.HotKeys.map((finding) => aboutHotKey(finding, keys))].map(
           (text) =>
             text && (
               <p key={text} class="finding">
@@ -80,6 +80,8 @@ function Decision({ autoscaling: it, keys, now }: { autoscaling: Autoscaling; ke
           <dd>
             {count(it.MinShards)} to {plural(it.MaxShards, 'shard')}
           </dd>
+          <WindowFact title="Active window" window={it.ActiveWindow} />
+          <WindowFact title="Next window" window={it.NextWindow} />
           <dt>Last decision</dt>
           <dd>
             {it.LastDecisionAt && (
@@ -90,12 +92,22 @@ function Decision({ autoscaling: it, keys, now }: { autoscaling: Autoscaling; ke
             {it.LastDecision ? readable(it.LastDecision) : 'none yet'}
           </dd>
           <dt>Next merge</dt>
-          <dd>{it.NextMergeAt ? <>not before {<Time at={it.NextMergeAt} />}</> : 'as soon as shards are idle'}</dd>
+          <dd>{it.NextMergeAt ? <>not before {<Time at={it.NextMergeAt} />}</> : 'none at this load'}</dd>
         </dl>
       </div>
     </section>
   );
 }
+
+const WindowFact = ({ title, window: it }: { title: string; window: ScheduledWindow | null }) =>
+  it && (
+    <>
+      <dt>{title}</dt>
+      <dd>
+        {it.Name}: at least {plural(it.MinShards, 'shard')} from <Time at={it.Start} /> to <Time at={it.End} />
+      </dd>
+    </>
+  );
 
 /** The load beside the number of shards. */
 function Scale({ autoscaling: it }: { autoscaling: Autoscaling }) {

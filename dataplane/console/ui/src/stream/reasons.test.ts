@@ -33,6 +33,24 @@ test('loads are shares of a limit', () => {
   assert.equal(readable(merge), 'Shard …014 and …015 merged: together 46 % of the limit of one shard, for 60 s');
 });
 
+test('no reason keeps a fraction', () => {
+  for (const [reason, expected] of [
+    [
+      'bursts of 2.50 times its limit are throttled, at a load of 0.30 over 60 s',
+      'bursts of 250 % of its limit are throttled, at 30 % over 60 s',
+    ],
+    ['GetRecords uses 0.98 of the read limit', 'GetRecords uses 98 % of the read limit'],
+    [
+      'together 0.30 of the limit of one shard, with peaks of 0.55, low for 60 s',
+      'together 30 % of the limit of one shard, with peaks of 55 %, for 60 s',
+    ],
+    ['the busiest has 2.00 of its limit, the mean is 0.50', 'the busiest has 200 % of its limit, the mean is 50 %'],
+  ] as const) {
+    assert.equal(readable(reason), expected);
+  }
+  assert.equal(explain(reshard('ConsumerLag', '', 1, 3)).headline, 'Split because a consumer was falling behind');
+});
+
 test('a caller has a name', () => {
   const reason = 'MergeShards by arn:aws:iam::000000000000:user/alice';
   assert.equal(explain(reshard('MergeShards', reason, 2, 1)).headline, 'Merged by alice with MergeShards');

@@ -7,6 +7,7 @@ const BECAUSE: Record<string, string> = {
   WriteLoadHigh: 'because the write load was high',
   WriteLoadLow: 'because the write load was low',
   WriteLoadUneven: 'because the write load was uneven',
+  ConsumerLag: 'because a consumer was falling behind',
   ShardCountOutOfRange: 'because the number of shards was outside its limits',
   SpecChanged: 'because the DataStream changed',
   Manual: 'by a Reshard object',
@@ -23,14 +24,16 @@ const capitalized = (text: string): string => text.charAt(0).toUpperCase() + tex
 const plain = (text: string): string =>
   text
     .replace(/write load of ([\d.]+) shards/, (_, shards) => `all shards together: on average ${percent(shards)} of the limit of one`)
-    .replace(/a load of ([\d.]+) of/g, (_, load) => `${percent(load)} of`)
+    .replace(/a load of (\d+\.\d+)/g, (_, load) => percent(load))
     .replace(/load ([\d.]+) of its limit over 15 s, ([\d.]+) over 60 s/g, (_, fast, slow) =>
       `${percent(fast)} of its limit over 15 s, ${percent(slow)} over 60 s`,
     )
     // Earlier releases stored this word.
     .replace(/% refused/g, '% throttled')
     .replace(/, ([\d.]+) expected/g, (_, demand) => `, ${percent(demand)} expected soon`)
-    .replace(/([\d.]+) of the limit of one shard, low/g, (_, sum) => `${percent(sum)} of the limit of one shard,`);
+    .replace(/bursts of ([\d.]+) times/g, (_, peak) => `bursts of ${percent(peak)} of`)
+    .replace(/(together|peaks of|uses|the busiest has|the mean is) (\d+\.\d+)/g, (_, words, share) => `${words} ${percent(share)}`)
+    .replace(/, low for/g, ', for');
 
 /** The sentences after the word that `headline` explains, without the numbers of shards beside it. */
 function sentencesOf(reason: string): string[] {

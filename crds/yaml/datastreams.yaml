@@ -85,9 +85,7 @@ spec:
                         description: Rate limits for merges.
                         properties:
                           policies:
-                            description: |-
-                              Limits on the change within a period. Defaults to no limit for splits, and to a quarter of the shards in 30 seconds for
-                              merges.
+                            description: Limits on the change within a period. Defaults to no limit.
                             items:
                               description: A limit on the change within a period.
                               properties:
@@ -132,7 +130,7 @@ spec:
                             - Disabled
                             type: string
                           stabilizationWindowSeconds:
-                            description: How long a change must be necessary before it is made, in seconds. Defaults to 0 for splits and 900 for merges.
+                            description: How long a change must be necessary before it is made, in seconds. Defaults to 0 for splits and 14400 for merges.
                             format: int64
                             minimum: 0.0
                             type: integer
@@ -144,9 +142,7 @@ spec:
                         description: Rate limits for splits.
                         properties:
                           policies:
-                            description: |-
-                              Limits on the change within a period. Defaults to no limit for splits, and to a quarter of the shards in 30 seconds for
-                              merges.
+                            description: Limits on the change within a period. Defaults to no limit.
                             items:
                               description: A limit on the change within a period.
                               properties:
@@ -191,7 +187,7 @@ spec:
                             - Disabled
                             type: string
                           stabilizationWindowSeconds:
-                            description: How long a change must be necessary before it is made, in seconds. Defaults to 0 for splits and 900 for merges.
+                            description: How long a change must be necessary before it is made, in seconds. Defaults to 0 for splits and 14400 for merges.
                             format: int64
                             minimum: 0.0
                             type: integer
@@ -229,6 +225,88 @@ spec:
                     x-kubernetes-validations:
                     - message: shards must be between 1 and 10000
                       rule: self >= 1 && self <= 10000
+                  schedule:
+                    description: Time windows that raise `minShards`. If windows overlap, the greatest minimum applies.
+                    items:
+                      description: A time window with a higher minimum number of shards.
+                      properties:
+                        days:
+                          description: 'Days on which a recurring window starts: `Mon`, `Tue`, `Wed`, `Thu`, `Fri`, `Sat`, `Sun`. Defaults to every day.'
+                          items:
+                            description: A day of the week.
+                            enum:
+                            - Mon
+                            - Tue
+                            - Wed
+                            - Thu
+                            - Fri
+                            - Sat
+                            - Sun
+                            type: string
+                          maxItems: 7
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        end:
+                          description: End of the window, in the format of `start`. A time before `start` is on the next day. `"24:00"` is the end of the day.
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: start and end must be a time such as '08:00', or a date and time such as '2027-11-26T08:00', in quotes and without an offset
+                            rule: self.matches('^([0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T)?(([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9])?|24:00)$')
+                        leadTimeSeconds:
+                          default: 600
+                          description: How long before `start` the minimum applies, in seconds, so that pods, shards and consumers are ready. At most a day.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                          x-kubernetes-validations:
+                          - message: leadTimeSeconds must be between 0 and 86400 (a day)
+                            rule: self >= 0 && self <= 86400
+                        minShards:
+                          description: Minimum number of open shards during the window. At most `maxShards`.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                          x-kubernetes-validations:
+                          - message: shards must be between 1 and 10000
+                            rule: self >= 1 && self <= 10000
+                        name:
+                          description: Name of the window, for the status and the reasons of reshards.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: the name of a window must have 1 to 63 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'
+                            rule: self.matches('^[a-zA-Z0-9_.-]{1,63}$')
+                        start:
+                          description: |-
+                            Start of the window, in quotes: a time such as `"08:00"` for a recurring window, or a date and time such as
+                            `"2027-11-26T08:00"` for a one-off window.
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: start and end must be a time such as '08:00', or a date and time such as '2027-11-26T08:00', in quotes and without an offset
+                            rule: self.matches('^([0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T)?([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9])?$')
+                        timeZone:
+                          default: UTC
+                          description: 'IANA time zone of `start`, `end` and `days`: for example `Europe/Berlin`.'
+                          maxLength: 64
+                          type: string
+                      required:
+                      - end
+                      - minShards
+                      - name
+                      - start
+                      type: object
+                      x-kubernetes-validations:
+                      - message: end must be another time than start, or both must have a date and end must be later. A whole day is '00:00' to '24:00'
+                        rule: 'self.start.contains(''T'') ? self.end.contains(''T'') && self.start < self.end : !self.end.contains(''T'') && self.start != self.end'
+                      - message: 'a window with dates happens once: remove days, or remove the dates'
+                        rule: '!self.start.contains(''T'') || !has(self.days) || self.days.size() == 0'
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   strategy:
                     default: Load
                     description: |-
@@ -255,6 +333,8 @@ spec:
                 x-kubernetes-validations:
                 - message: autoscaling.minShards must not be greater than autoscaling.maxShards
                   rule: self.minShards <= self.maxShards
+                - message: minShards of a window must not be greater than autoscaling.maxShards
+                  rule: '!has(self.schedule) || self.schedule.all(window, window.minShards <= self.maxShards)'
               deletionPolicy:
                 default: Retain
                 description: |-
@@ -601,6 +681,33 @@ spec:
               autoscaling:
                 description: Observed load and last decision of the autoscaler. Absent if autoscaling is off.
                 properties:
+                  activeWindow:
+                    description: The window of the schedule whose minimum applies. It applies from its lead time before `start`.
+                    properties:
+                      end:
+                        description: End of the window.
+                        format: date-time
+                        maxLength: 64
+                        type: string
+                      minShards:
+                        description: Minimum number of open shards during the window.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      name:
+                        description: Name of the window.
+                        type: string
+                      start:
+                        description: Start of the window.
+                        format: date-time
+                        maxLength: 64
+                        type: string
+                    required:
+                    - end
+                    - minShards
+                    - name
+                    - start
+                    type: object
                   currentShards:
                     default: 0
                     description: Number of open shards at the last check.
@@ -630,6 +737,33 @@ spec:
                     format: date-time
                     maxLength: 64
                     type: string
+                  nextWindow:
+                    description: The next window of the schedule.
+                    properties:
+                      end:
+                        description: End of the window.
+                        format: date-time
+                        maxLength: 64
+                        type: string
+                      minShards:
+                        description: Minimum number of open shards during the window.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      name:
+                        description: Name of the window.
+                        type: string
+                      start:
+                        description: Start of the window.
+                        format: date-time
+                        maxLength: 64
+                        type: string
+                    required:
+                    - end
+                    - minShards
+                    - name
+                    - start
+                    type: object
                   recommendedShards:
                     default: 0
                     description: Number of open shards that the load requires, before any limit is applied.
@@ -674,7 +808,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked` or `DataLost`.
+                        `StorageLow`, `Blocked`, `DataLost` or `ScheduleValid`.
                       maxLength: 316
                       minLength: 1
                       type: string

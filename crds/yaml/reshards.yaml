@@ -152,9 +152,9 @@ spec:
                 default: Manual
                 description: |-
                   What started the reshard, in one word. `Manual`: a user created this object. `SpecChanged`: `spec.shards` of the
-                  `DataStream` changed. `WriteLoadHigh`, `WriteLoadLow`, `WriteLoadUneven` or `ShardCountOutOfRange`: the autoscaler.
-                  `Adopted`: it was in progress when an earlier stream of the same name was deleted. Any other word is an action of the
-                  Kinesis API, such as `UpdateShardCount`.
+                  `DataStream` changed. `WriteLoadHigh`, `WriteLoadLow`, `WriteLoadUneven`, `ConsumerLag` or `ShardCountOutOfRange`: the
+                  autoscaler. `Adopted`: it was in progress when an earlier stream of the same name was deleted. Any other word is an action
+                  of the Kinesis API, such as `UpdateShardCount`.
                 maxLength: 64
                 pattern: ^[A-Z][A-Za-z]*$
                 type: string
@@ -217,7 +217,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked` or `DataLost`.
+                        `StorageLow`, `Blocked`, `DataLost` or `ScheduleValid`.
                       maxLength: 316
                       minLength: 1
                       type: string

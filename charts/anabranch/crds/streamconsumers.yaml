@@ -118,7 +118,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked` or `DataLost`.
+                        `StorageLow`, `Blocked`, `DataLost` or `ScheduleValid`.
                       maxLength: 316
                       minLength: 1
                       type: string

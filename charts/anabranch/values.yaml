@@ -275,11 +275,11 @@ podMonitor:
   labels: {}
 
 prometheus:
-  # URL of Prometheus for the autoscaler, such as http://prometheus.monitoring:9090. Empty: the autoscaler reads the metrics of
-  # the shard pods, and the condition MetricsAvailable of each stream reports it.
+  # URL of Prometheus for the autoscaler, such as http://prometheus.monitoring:9090. It may end with parameters for each query, such
+  # as ?latency_offset=1s. Empty: the autoscaler reads the load from the shard pods.
   url: ""
-  # Labels to select series by, if a Prometheus scrapes several installations: {namespace: streams}. With operator.watch:
-  # AllNamespaces, the operator selects the series of each namespace by the label namespace, which the series must have.
+  # Labels to select series by: {cluster: east}. Installations are kept apart without them. With operator.watch: AllNamespaces,
+  # the label namespace is ignored.
   labels: {}
   # Headers of queries, for example for a tenant: {X-Scope-OrgID: streams}.
   headers: {}
@@ -295,14 +295,14 @@ prometheus:
   image: prom/prometheus:v3.5.0
   # Pull policy of that image.
   imagePullPolicy: IfNotPresent
-  # Scrape interval of that Prometheus. The autoscaler reacts to a change of the load after about two scrapes.
+  # Scrape interval of that Prometheus. The autoscaler asks the shard pods too while a sample is older than 10 s.
   scrapeInterval: 5s
   # How long that Prometheus keeps samples.
   retention: 6h
-  # CPU and memory of that Prometheus.
+  # CPU and memory of that Prometheus. The limit is enough for 10,000 shards with three replicas.
   resources:
     requests: {cpu: 50m, memory: 128Mi}
-    limits: {memory: 512Mi}
+    limits: {memory: 1536Mi}
 
 prometheusRules:
   # Recording rules and alerts. auto: create a PrometheusRule if the cluster has that kind. Or true or false.

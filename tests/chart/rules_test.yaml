@@ -114,7 +114,19 @@ tests:
       - {series: 'anabranch_autoscaler_limited{namespace="a", stream="s", pod="o-0"}', values: '1x60'}
       - {series: 'anabranch_autoscaler_prometheus_failures_total{namespace="a", pod="o-0"}', values: '0+3x60'}
       - {series: 'anabranch_autoscaler_hot_keys{namespace="a", stream="t", pod="o-0"}', values: '0x60'}
+      - {series: 'anabranch_autoscaler_unmeasured_shards{namespace="a", stream="s", pod="o-0"}', values: '2x60'}
+      - {series: 'anabranch_autoscaler_unmeasured_shards{namespace="a", stream="t", pod="o-0"}', values: '1x60'}
+      - {series: 'anabranch_autoscaler_unmeasured_shards{namespace="restart", stream="s", pod="o-0"}', values: '1x8 0x52'}
+      - {series: 'anabranch_autoscaler_prometheus_failures_total{namespace="restart", pod="o-0"}', values: '0x60'}
     alert_rule_test:
+      - {eval_time: 4m, alertname: AnabranchLoadUnknown, exp_alerts: []}
+      - eval_time: 6m
+        alertname: AnabranchLoadUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a}
+            exp_annotations:
+              summary: The autoscaler does not know the load of 3 of its shards
+              runbook: docs/runbooks/load-unknown.md
       - eval_time: 5m
         alertname: AnabranchHotKey
         exp_alerts:
@@ -137,7 +149,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: a, pod: o-0}
             exp_annotations:
-              summary: The autoscaler receives no metrics from Prometheus and reads them from the pods
+              summary: The autoscaler misses metrics in Prometheus and reads them from the pods
               runbook: docs/runbooks/prometheus-unavailable.md
 
   - name: a disk below its reserve, one that is damaged, and puts that fail

@@ -56,6 +56,11 @@ def _link_host(addresses: Addresses, switch: str) -> None:
     _in(switch, "route", "add", "default", "via", addresses.host_end)
 
 
+def add_host_address(state: State, address: str) -> None:
+    """One more address in the cluster's network for processes on the host. It ends with the link."""
+    _ip("addr", "replace", f"{address}/32", "dev", _host_link(state.addresses.number))
+
+
 def _connect(state: State, node: Node) -> None:
     addresses, switch, mine = state.addresses, switch_namespace(state), node_namespace(state, node)
     _namespace(mine)

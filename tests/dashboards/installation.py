@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
+import os
 import shutil
 import tempfile
 from pathlib import Path
+
+import pytest
 
 from cluster import binaries, certificates, control_plane, lifecycle, network, processes
 from cluster.kubectl import Kubectl, KubectlError
@@ -13,14 +17,13 @@ from harness.server import binary, free_port
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 NAMESPACE = "kinesis"
-POD = "shared-shards-0"
 
-#: The pool of the only shard pod. The address of the pod is what Kubernetes would write when the pod runs.
+#: The pool of the shard pods. Their addresses are what Kubernetes would write when the pods run.
 POOL = """
 apiVersion: anabranch.dev/v1alpha1
 kind: ShardPool
 metadata: {{name: shared}}
-spec: {{replicas: 1, shardsPerPod: 100, storage: {{size: 1Gi}}}}
+spec: {{replicas: {replicas}, shardsPerPod: 100, storage: {{size: 1Gi}}}}
 ---
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
@@ -28,32 +31,27 @@ metadata:
   name: shared-shards
   labels: {{app.kubernetes.io/name: anabranch, app.kubernetes.io/component: shard}}
 addressType: IPv4
-endpoints: [{{addresses: [{address}], hostname: {pod}}}]
+endpoints: {endpoints}
 ports: [{{name: shard, port: {port}}}]
 """
 
 
-class Installation:
-    """The operator, one shard pod, one gateway and one worker."""
+class ApiServer:
+    """With the custom resource definitions. At the end of the block, it ends all processes of its installations."""
 
-    def __init__(self):
+    def __enter__(self) -> ApiServer:
+        if os.geteuid() != 0:
+            pytest.fail("an API server of the tests' own needs root")
         self.directory = Path(tempfile.mkdtemp(prefix="anabranch-installation-"))
         self.state = State(self.directory / "state")
-        self.port = free_port()
-        self.endpoint = f"http://127.0.0.1:{self.port}"
-        #: The admin port of each process.
-        self.admin_ports = {name: free_port() for name in ("operator", POD, "gateway", "worker")}
-
-    def start(self, prometheus: str) -> None:
-        """`prometheus` is the URL of the one that the autoscaler asks."""
         try:
-            self._start_api()
-            self._start_processes(prometheus)
+            self._start()
         except BaseException:
-            print(self.log_tail())
+            self.__exit__()
             raise
+        return self
 
-    def _start_api(self) -> None:
+    def _start(self) -> None:
         programs = binaries.ensure()
         self.state.create(network.claim_number(), 0)
         network.up(self.state)
@@ -62,45 +60,80 @@ class Installation:
         control_plane.start_api(self.state, programs)
         self.kubectl = Kubectl(programs / "kubectl", self.state.kubeconfig)
         lifecycle.wait_for_api(self.state, self.kubectl)
-        self.kubectl("create", "namespace", NAMESPACE)
         self.kubectl("apply", "--server-side", "--filename", ROOT / "crds" / "yaml")
         self.kubectl("wait", "--for=condition=Established", "--timeout=60s", "crd", "--all")
 
-    def _start_processes(self, prometheus: str) -> None:
-        address, shard_port = self.state.addresses.host_end, free_port()
-        self.apply(POOL.format(address=address, pod=POD, port=shard_port))
-        port = f"--shard-port={shard_port}"
-        autoscaler = ("--prometheus-url", prometheus, "--autoscaling-interval=1")
-        self._start("operator", "--pod-name=operator", "--shard-image=none", port, *autoscaler)
-        data = self.directory / "data"
-        self._start(POD, "shard", f"--pod-name={POD}", f"--listen={address}:{shard_port}", f"--data-dir={data}", port)
-        new_streams = ("--default-pool=shared", "--default-replication-factor=1")
-        self._start("gateway", "gateway", f"--listen=127.0.0.1:{self.port}", "--allow-anonymous", port, *new_streams)
-        self._start("worker", "worker", "--pod-name=worker", f"--endpoint-url={self.endpoint}")
-
-    def _start(self, name: str, *arguments: str) -> None:
-        program = f"{binary()}-operator" if name == "operator" else binary()
-        shared = (f"--namespace={NAMESPACE}", f"--admin-listen=127.0.0.1:{self.admin_ports[name]}")
-        processes.start(self.state, name, [program, *arguments, *shared], {"KUBECONFIG": str(self.state.kubeconfig)})
-
-    def apply(self, manifest: str) -> None:
-        self.kubectl.apply(manifest, "--namespace", NAMESPACE)
-
-    def wait_ready(self, *objects: str) -> None:
-        try:
-            self.kubectl("wait", "--for=condition=Ready", "--timeout=60s", f"--namespace={NAMESPACE}", *objects)
-        except KubectlError:
-            print(self.log_tail())
-            raise
-
-    def log_tail(self, lines: int = 30) -> str:
-        logs = {name: self.state.log(name) for name in self.admin_ports}
-        tails = [f"--- {name}\n" + "\n".join(log.read_text().splitlines()[-lines:]) for name, log in logs.items() if log.exists()]
-        return "\n".join(tails)
-
-    def stop(self) -> None:
+    def __exit__(self, *_: object) -> None:
         if self.state.exists:
             for name in processes.recorded(self.state):
                 processes.kill(self.state, name)
             network.down(self.state)
         shutil.rmtree(self.directory)
+
+
+class Installation:
+    """The operator, shard pods, one gateway and one worker."""
+
+    def __init__(self, api: ApiServer, namespace: str = NAMESPACE, pods: int = 1):
+        self.api, self.kubectl, self.namespace = api, api.kubectl, namespace
+        self.port, self.shard_port = free_port(), free_port()
+        self.endpoint = f"http://127.0.0.1:{self.port}"
+        #: The address of each shard pod.
+        self.pods = {f"shared-shards-{index}": f"10.{api.state.addresses.number}.254.{index + 1}" for index in range(pods)}
+        #: The admin port of each process.
+        self.admin_ports = {name: free_port() for name in ("operator", *self.pods, "gateway", "worker")}
+
+    def start(self, prometheus: str) -> None:
+        """`prometheus` is the URL of the one that the autoscaler asks, or empty."""
+        self.kubectl("create", "namespace", self.namespace)
+        endpoints = [{"addresses": [address], "hostname": pod} for pod, address in self.pods.items()]
+        self.apply(POOL.format(replicas=len(self.pods), endpoints=json.dumps(endpoints), port=self.shard_port))
+        self.start_operator(prometheus)
+        for pod, address in self.pods.items():
+            network.add_host_address(self.api.state, address)
+            self.start_pod(pod)
+        new_streams = ("--default-pool=shared", "--default-replication-factor=1")
+        port = f"--shard-port={self.shard_port}"
+        self._start("gateway", "gateway", f"--listen=127.0.0.1:{self.port}", "--allow-anonymous", port, *new_streams)
+        self._start("worker", "worker", "--pod-name=worker", f"--endpoint-url={self.endpoint}")
+
+    def start_operator(self, prometheus: str) -> None:
+        """Replaces a running one."""
+        self.kill("operator")
+        autoscaler = (f"--prometheus-url={prometheus}", "--autoscaling-interval=1")
+        self._start("operator", "--pod-name=operator", "--shard-image=none", f"--shard-port={self.shard_port}", *autoscaler)
+
+    def start_pod(self, pod: str) -> None:
+        data = self.api.directory / self.namespace / pod
+        ports = (f"--listen={self.pods[pod]}:{self.shard_port}", f"--shard-port={self.shard_port}")
+        self._start(pod, "shard", f"--pod-name={pod}", f"--data-dir={data}", *ports)
+
+    def _start(self, name: str, *arguments: str) -> None:
+        program = f"{binary()}-operator" if name == "operator" else binary()
+        shared = (f"--namespace={self.namespace}", f"--admin-listen=127.0.0.1:{self.admin_ports[name]}")
+        environment = {"KUBECONFIG": str(self.api.state.kubeconfig)}
+        processes.start(self.api.state, self._process(name), [program, *arguments, *shared], environment)
+
+    def _process(self, name: str) -> str:
+        return f"{self.namespace}-{name}"
+
+    def pid(self, name: str) -> int | None:
+        return processes.pid(self.api.state, self._process(name))
+
+    def kill(self, name: str) -> None:
+        processes.kill(self.api.state, self._process(name))
+
+    def apply(self, manifest: str) -> None:
+        self.kubectl.apply(manifest, "--namespace", self.namespace)
+
+    def wait_ready(self, *objects: str) -> None:
+        try:
+            self.kubectl("wait", "--for=condition=Ready", "--timeout=60s", f"--namespace={self.namespace}", *objects)
+        except KubectlError:
+            print(self.log_tail())
+            raise
+
+    def log_tail(self, lines: int = 30) -> str:
+        logs = {name: self.api.state.log(self._process(name)) for name in self.admin_ports}
+        tails = [f"--- {name}\n" + "\n".join(log.read_text().splitlines()[-lines:]) for name, log in logs.items() if log.exists()]
+        return "\n".join(tails)

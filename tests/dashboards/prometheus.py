@@ -1,8 +1,9 @@
-"""Debian's Prometheus, which scrapes every second and evaluates the rules of the chart."""
+"""Debian's Prometheus and VictoriaMetrics, as processes on loopback."""
 
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import urllib.error
 import urllib.parse
@@ -17,43 +18,56 @@ RULES = ROOT / "charts" / "anabranch" / "rules" / "anabranch.yaml"
 SCRAPE_SECONDS = 1
 
 
+def with_rules(pods: list[tuple[str, str, int]]) -> dict:
+    """Scrapes every second and evaluates the rules of the chart. Each pod has a namespace, a name and an admin port."""
+    interval = f"{SCRAPE_SECONDS}s"
+    targets = [
+        {"targets": [f"127.0.0.1:{port}"], "labels": {"namespace": namespace, "pod": pod}} for namespace, pod, port in pods
+    ]
+    return {
+        "global": {"scrape_interval": interval, "scrape_timeout": interval, "evaluation_interval": interval},
+        "rule_files": [str(RULES)],
+        # The labels of a process take precedence, as in the PodMonitor of the chart.
+        "scrape_configs": [{"job_name": "anabranch", "honor_labels": True, "static_configs": targets}],
+    }
+
+
+def setup(script: str, *arguments: str) -> str:
+    command = [ROOT / "tools" / "setup" / script, *arguments]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
 class Prometheus:
+    READY = "-/ready"
+
     def __init__(self, directory: Path):
         self.directory = directory
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.process: subprocess.Popen | None = None
 
-    def start(self, pods: list[tuple[str, str, int]]) -> None:
-        """Each pod has a namespace, a name and an admin port."""
-        interval = f"{SCRAPE_SECONDS}s"
-        targets = [
-            {"targets": [f"127.0.0.1:{port}"], "labels": {"namespace": namespace, "pod": pod}} for namespace, pod, port in pods
-        ]
-        configuration = {
-            "global": {"scrape_interval": interval, "scrape_timeout": interval, "evaluation_interval": interval},
-            "rule_files": [str(RULES)],
-            # The labels of a process take precedence, as in the PodMonitor of the chart.
-            "scrape_configs": [{"job_name": "anabranch", "honor_labels": True, "static_configs": targets}],
-        }
+    def command(self) -> list[str]:
+        options = ["--config.file=prometheus.yaml", "--storage.tsdb.path=data", f"--web.listen-address=127.0.0.1:{self.port}"]
+        return [f"{setup('prometheus.sh')}/prometheus", *options]
+
+    def start(self, configuration: dict, *options: str, environment: dict[str, str] | None = None) -> None:
         # JSON is YAML.
         (self.directory / "prometheus.yaml").write_text(json.dumps(configuration))
-        setup = subprocess.run([ROOT / "tools" / "setup" / "prometheus.sh"], check=True, stdout=subprocess.PIPE, text=True)
-        options = ["--config.file=prometheus.yaml", "--storage.tsdb.path=data", f"--web.listen-address=127.0.0.1:{self.port}"]
         with (self.directory / "log").open("wb") as log:
             self.process = subprocess.Popen(
-                [f"{setup.stdout.strip()}/prometheus", *options],
+                [*self.command(), *options],
                 cwd=self.directory,
+                env={**os.environ, **(environment or {})},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
             )
-        eventually(self.is_ready, what="Prometheus")
+        eventually(self.is_ready, what=type(self).__name__)
 
     def is_ready(self) -> bool:
         assert self.process.poll() is None, (self.directory / "log").read_text()
         try:
-            with urllib.request.urlopen(f"{self.url}/-/ready") as response:
+            with urllib.request.urlopen(f"{self.url}/{self.READY}") as response:
                 return response.status == 200
         except OSError:
             return False
@@ -77,3 +91,13 @@ class Prometheus:
         if self.process:
             self.process.kill()
             self.process.wait()
+
+
+class VictoriaMetrics(Prometheus):
+    """It scrapes by itself, with the configuration of a Prometheus."""
+
+    READY = "health"
+
+    def command(self) -> list[str]:
+        options = ["-promscrape.config=prometheus.yaml", "-storageDataPath=data", f"-httpListenAddr=127.0.0.1:{self.port}"]
+        return [f"{setup('debian.sh', 'victoria-metrics')}/usr/bin/victoria-metrics", *options]

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import re
 from collections.abc import Iterator
 
 import pytest
 
-from dashboards.installation import NAMESPACE, Installation
-from dashboards.prometheus import ROOT, SCRAPE_SECONDS, Prometheus
+from dashboards.installation import NAMESPACE, ApiServer, Installation
+from dashboards.prometheus import ROOT, SCRAPE_SECONDS, Prometheus, with_rules
 from dashboards.traffic import STREAM, Traffic
 from harness import kinesis as k
 from harness.kinesis import eventually
@@ -32,6 +31,7 @@ ZERO = {
     "AnabranchClockWrong",
     "AnabranchConsumerLagUnknown",
     "AnabranchPrometheusUnavailable",
+    "AnabranchLoadUnknown",
 }
 
 MANIFEST = """
@@ -60,13 +60,8 @@ spec: {{stream: copies, retry: {{attempts: 1}}, to: {{http: {{url: 'http://127.0
 
 @pytest.fixture(scope="module")
 def installation() -> Iterator[Installation]:
-    if os.geteuid() != 0:
-        pytest.fail("an API server of the tests' own needs root")
-    installation = Installation()
-    try:
-        yield installation
-    finally:
-        installation.stop()
+    with ApiServer() as api:
+        yield Installation(api)
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +75,7 @@ def prometheus(installation: Installation, server: Server, tmp_path_factory: pyt
     """Scrapes all processes while they are under load."""
     pods = [(NAMESPACE, pod, port) for pod, port in installation.admin_ports.items()]
     with Prometheus(tmp_path_factory.mktemp("prometheus")) as prometheus:
-        prometheus.start([*pods, (SINGLE_SERVER, "anabranch", server.admin_port)])
+        prometheus.start(with_rules([*pods, (SINGLE_SERVER, "anabranch", server.admin_port)]))
         installation.start(prometheus.url)
         installation.apply(MANIFEST.format(endpoint=installation.endpoint, admin_port=server.admin_port))
         kinesis = k.client(server)

@@ -305,8 +305,15 @@ data:
             for: 5m
             labels: {severity: warning}
             annotations:
-              summary: 'The autoscaler receives no metrics from Prometheus and reads them from the pods'
+              summary: 'The autoscaler misses metrics in Prometheus and reads them from the pods'
               runbook: docs/runbooks/prometheus-unavailable.md
+          - alert: AnabranchLoadUnknown
+            expr: sum by (namespace) (max by (namespace, stream) (anabranch_autoscaler_unmeasured_shards)) > 0
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The autoscaler does not know the load of {{ $value }} of its shards'
+              runbook: docs/runbooks/load-unknown.md
           - alert: AnabranchStorageLow
             expr: max by (namespace, pod, instance) (anabranch_store_low) > 0
             for: 1m
@@ -1022,7 +1029,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 0d2c3b92d64fcdfe42023beba5554d93f563a6ad7c052f4829258362405b9164
+        checksum/config: 60653fa3be1483c144e05e38fb7aa05b78424e007e5521e3ef4cbb761bbb7537
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -1051,7 +1058,7 @@ spec:
             failureThreshold: 6
           resources:
             limits:
-              memory: 512Mi
+              memory: 1536Mi
             requests:
               cpu: 50m
               memory: 128Mi
@@ -1065,7 +1072,7 @@ spec:
             - {name: data, mountPath: /prometheus}
       volumes:
         - {name: config, configMap: {name: anabranch-prometheus}}
-        - {name: data, emptyDir: {sizeLimit: 2Gi}}
+        - {name: data, emptyDir: {sizeLimit: 20Gi}}
 ---
 # Source: anabranch/templates/worker/deployment.yaml
 apiVersion: apps/v1

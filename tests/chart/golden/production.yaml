@@ -1171,8 +1171,15 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: 'The autoscaler receives no metrics from Prometheus and reads them from the pods'
+            summary: 'The autoscaler misses metrics in Prometheus and reads them from the pods'
             runbook: docs/runbooks/prometheus-unavailable.md
+        - alert: AnabranchLoadUnknown
+          expr: sum by (namespace) (max by (namespace, stream) (anabranch_autoscaler_unmeasured_shards)) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The autoscaler does not know the load of {{ $value }} of its shards'
+            runbook: docs/runbooks/load-unknown.md
         - alert: AnabranchStorageLow
           expr: max by (namespace, pod, instance) (anabranch_store_low) > 0
           for: 1m

@@ -111,7 +111,8 @@ spec:
             - {name: data, mountPath: /prometheus}
       volumes:
         - {name: config, configMap: {name: {{ $name }}}}
-        - {name: data, emptyDir: {sizeLimit: 2Gi}}
+        {{- /* The write-ahead log of 10,000 busy shards grows by gigabytes an hour. */}}
+        - {name: data, emptyDir: {sizeLimit: 20Gi}}
 ---
 apiVersion: v1
 kind: Service

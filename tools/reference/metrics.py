@@ -14,6 +14,7 @@ from reference.markdown import SourceError, code, codes, document, table
 RENAMED = "dataplane/process/src/deprecated_metrics.rs"
 #: Which processes export the metrics of a source. The first prefix that matches counts.
 PROCESSES = {
+    "dataplane/catalog/": "operator, standalone",
     "dataplane/consumers/": "operator, standalone",
     "dataplane/gateway/": "gateway, standalone",
     "dataplane/net/": "shard pod",
@@ -24,7 +25,7 @@ PROCESSES = {
     "operator/": "operator",
 }
 #: The operator adds the label `namespace` to the metrics of these sources.
-BY_NAMESPACE = ("operator/src/autoscaling/", "operator/src/metrics.rs", "operator/src/pools/")
+BY_NAMESPACE = ("dataplane/catalog/", "operator/src/autoscaling/", "operator/src/metrics.rs", "operator/src/pools/")
 #: Its collector builds each series by hand.
 CLIENT_METRIC = "anabranch_cloudwatch_metric"
 
@@ -36,7 +37,7 @@ LABELS = re.compile(r'&\[((?:\s*"\w+",?)+)\s*\]|, (labels)\)')
 INTRODUCTION = """\
 Every process serves its metrics at `/metrics` of its admin port. [Monitoring](../monitoring.md) describes dashboards and
 alerts. A metric with labels appears with its first series. In the operator, the metrics of consumers have the label
-`namespace` too."""
+`namespace` too. In a single server, those of the autoscaler do not have it."""
 
 
 @dataclass(frozen=True)

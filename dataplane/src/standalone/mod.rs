@@ -74,7 +74,7 @@ async fn start(
     server.run_pipes(options, &manifests).await?;
     let desired_streams = manifests.streams;
     if options.autoscaling {
-        server.autoscale(options, &components, desired_streams.clone());
+        server.autoscale(options, &components, desired_streams.clone())?;
     }
     if !desired_streams.is_empty() {
         server.apply_shard_settings(&components, desired_streams);

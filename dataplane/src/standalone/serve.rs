@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use anabranch_catalog::autoscaler::ScalingMetrics;
 use anabranch_catalog::{Autoscaler, Executor, Reconciler, manifests};
 use anabranch_client::{Credentials, Endpoint, Kinesis};
 use anabranch_console::{Console, TokenReviewer};
@@ -166,7 +167,7 @@ impl RunningServer {
         options: &StandaloneOptions,
         components: &Components,
         desired_streams: Vec<DesiredStream>,
-    ) {
+    ) -> anyhow::Result<()> {
         let services = &components.services;
         let autoscaler = Autoscaler::new(
             Arc::clone(&services.catalog),
@@ -174,9 +175,11 @@ impl RunningServer {
             Arc::clone(&services.clock),
             desired_streams,
             StateCache::new(Some(options.data_dir.clone())),
+            ScalingMetrics::register(&components.registry)?,
         );
         self.tasks
             .spawn(autoscaler.run(self.stop_background.clone()));
+        Ok(())
     }
 
     /// Runs the pipes of the manifests.

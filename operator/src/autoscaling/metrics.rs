@@ -1,49 +1,19 @@
-//! Metrics of the autoscaler, for alerts and dashboards. Its decisions do not use them.
+//! Metrics of the operator's autoscaler: those of the streams, and those of its sources of the load.
 
-use std::collections::BTreeSet;
-
-use anabranch_domain::autoscale::Plan;
-use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
+use anabranch_catalog::autoscaler::ScalingMetrics;
+use prometheus::{IntCounter, Registry};
 
 use super::observe::Measurement;
 
-/// Metrics with a `stream` label. The series of a stream end when it is deleted or not scaled any more.
 #[derive(Debug, Clone)]
 pub struct AutoscalingMetrics {
-    load: GaugeVec,
-    open_shards: IntGaugeVec,
-    recommended_shards: IntGaugeVec,
-    hot_keys: IntGaugeVec,
-    limited: IntGaugeVec,
-    unmeasured: IntGaugeVec,
-    reshards: IntCounterVec,
+    pub(super) streams: ScalingMetrics,
     prometheus_failures: IntCounter,
     pod_queries: IntCounter,
-    /// Streams that have series.
-    streams: std::sync::Arc<std::sync::Mutex<BTreeSet<String>>>,
 }
 
 impl AutoscalingMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let gauge = |name: &str, help: &str| {
-            let family = IntGaugeVec::new(Opts::new(name, help), &["stream"])?;
-            registry.register(Box::new(family.clone()))?;
-            Ok::<_, prometheus::Error>(family)
-        };
-        let load = GaugeVec::new(
-            Opts::new(
-                "anabranch_autoscaler_load_shards",
-                "Write load of the stream, including throttled records but not their retries, as the number of shards that it would fill",
-            ),
-            &["stream"],
-        )?;
-        let reshards = IntCounterVec::new(
-            Opts::new(
-                "anabranch_autoscaler_reshards_total",
-                "Reshards started by the autoscaler",
-            ),
-            &["stream"],
-        )?;
         let prometheus_failures = IntCounter::new(
             "anabranch_autoscaler_prometheus_failures_total",
             "Checks in which the query of Prometheus failed, or in which it had lacked a running pod for 30 s",
@@ -52,90 +22,18 @@ impl AutoscalingMetrics {
             "anabranch_autoscaler_pod_queries_total",
             "Calls to shard pods for load reports of which Prometheus had no fresh sample",
         )?;
-        registry.register(Box::new(pod_queries.clone()))?;
-        registry.register(Box::new(load.clone()))?;
-        registry.register(Box::new(reshards.clone()))?;
         registry.register(Box::new(prometheus_failures.clone()))?;
+        registry.register(Box::new(pod_queries.clone()))?;
         Ok(Self {
-            load,
-            reshards,
+            streams: ScalingMetrics::register(registry)?,
             prometheus_failures,
             pod_queries,
-            open_shards: gauge("anabranch_autoscaler_open_shards", "Open shards")?,
-            recommended_shards: gauge(
-                "anabranch_autoscaler_recommended_shards",
-                "Open shards that the load requires, before any limit is applied",
-            )?,
-            hot_keys: gauge(
-                "anabranch_autoscaler_hot_keys",
-                "Partition keys that alone exceed a shard",
-            )?,
-            limited: gauge(
-                "anabranch_autoscaler_limited",
-                "Whether a limit keeps the stream from the number of shards that the load requires",
-            )?,
-            unmeasured: gauge(
-                "anabranch_autoscaler_unmeasured_shards",
-                "Open shards whose load is unknown",
-            )?,
-            streams: std::sync::Arc::default(),
         })
-    }
-
-    /// Sets the gauges of a stream.
-    pub(super) fn show(&self, stream: &str, plan: &Plan) {
-        let set = |family: &IntGaugeVec, value: i64| family.with_label_values(&[stream]).set(value);
-        self.load.with_label_values(&[stream]).set(plan.load);
-        set(&self.open_shards, plan.open_shards.into());
-        set(&self.recommended_shards, plan.desired_shards.into());
-        set(
-            &self.hot_keys,
-            i64::try_from(plan.hot_keys.len()).unwrap_or(i64::MAX),
-        );
-        set(&self.limited, plan.limited_by.is_some().into());
-        set(
-            &self.unmeasured,
-            i64::try_from(plan.unmeasured).unwrap_or(i64::MAX),
-        );
-        // Prometheus misses the first increase of a counter that does not start at 0.
-        self.reshards.with_label_values(&[stream]);
-        let mut streams = self
-            .streams
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        streams.insert(stream.to_owned());
     }
 
     pub(super) fn count(&self, measurement: &Measurement) {
         self.pod_queries.inc_by(measurement.asked_pods as u64);
         let failures = measurement.is_prometheus_failing.into();
         self.prometheus_failures.inc_by(failures);
-    }
-
-    pub(super) fn resharded(&self, stream: &str) {
-        self.reshards.with_label_values(&[stream]).inc();
-    }
-
-    /// Removes the series of all other streams.
-    pub(super) fn retain(&self, scaled: &BTreeSet<String>) {
-        let mut streams = self
-            .streams
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        for removed in streams.difference(scaled) {
-            let labels = [removed.as_str()];
-            let _ = self.load.remove_label_values(&labels);
-            let _ = self.reshards.remove_label_values(&labels);
-            for family in [
-                &self.open_shards,
-                &self.recommended_shards,
-                &self.hot_keys,
-                &self.limited,
-                &self.unmeasured,
-            ] {
-                let _ = family.remove_label_values(&labels);
-            }
-        }
-        streams.retain(|stream| scaled.contains(stream));
     }
 }

@@ -135,7 +135,7 @@ impl Autoscaling {
             self.scale(stream, observation, &own, &mut capacities).await;
         }
         let labels = scaled.iter().map(|it| it.stream.name.as_str().to_owned());
-        self.metrics.retain(&labels.collect());
+        self.metrics.streams.retain(&labels.collect());
     }
 
     /// The stream of `object`, if it is serving and autoscaled. Clears the report of a stream that is not autoscaled.
@@ -207,7 +207,7 @@ impl Autoscaling {
         let state = state.or_insert_with(|| StreamState::resume(object, now));
         let decision = state.autoscaler.decide(&target, observation, sketches, now);
         let label = stream.name.as_str();
-        self.metrics.show(label, &decision.plan);
+        self.metrics.streams.show(label, &decision.plan);
         let must_persist = decision.action.is_reshard() || state.persisted.is_none();
         if state.persist_schedule.should_persist(must_persist, now) {
             state.persisted = serde_json::to_string(&state.autoscaler.persisted()).ok();
@@ -235,7 +235,7 @@ impl Autoscaling {
         let reason = change.reason.clone();
         match self.catalog.commit(change.into()).await {
             Ok(_) => {
-                self.metrics.resharded(label);
+                self.metrics.streams.resharded(label);
                 info!(stream = name, reason, "resharding");
                 self.events.emit(&object.object_ref(&()), event(reason));
             }

@@ -10,6 +10,7 @@
 
 mod consumer_lags;
 mod loads;
+mod metrics;
 mod policy;
 mod report;
 mod standalone;
@@ -18,6 +19,7 @@ mod stream_autoscaler;
 pub use anabranch_crds::data_stream::WindowStatus;
 pub use consumer_lags::ConsumerLags;
 pub use loads::headroom;
+pub use metrics::ScalingMetrics;
 pub use policy::ScalingSettings;
 pub use report::{DRY_RUN, ScalingReport};
 pub use standalone::Autoscaler;

@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{
-    ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingReport, ScalingSettings,
-    ScalingTarget, StreamAutoscaler, headroom,
+    ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingMetrics, ScalingReport,
+    ScalingSettings, ScalingTarget, StreamAutoscaler, headroom,
 };
 use crate::Catalog;
 use crate::shard_limits::effective_limits;
@@ -41,6 +41,7 @@ pub struct Autoscaler {
     persist_schedule: PersistSchedule,
     shards: Arc<dyn ShardTuning>,
     lags: Arc<ConsumerLags>,
+    metrics: ScalingMetrics,
     streams: HashMap<StreamUid, StreamAutoscaler>,
     /// Streams with a hot key that is already logged.
     logged_hot_keys: HashSet<StreamUid>,
@@ -56,6 +57,7 @@ impl Autoscaler {
         clock: Arc<dyn Clock>,
         desired_streams: Vec<DesiredStream>,
         state_cache: StateCache,
+        metrics: ScalingMetrics,
     ) -> Self {
         let now = clock.now();
         let persisted: HashMap<String, PersistedHistory> =
@@ -74,6 +76,7 @@ impl Autoscaler {
             persist_schedule: PersistSchedule::new(PERSIST_INTERVAL, now),
             shards,
             lags: Arc::default(),
+            metrics,
             streams: streams.collect(),
             logged_hot_keys: HashSet::new(),
             logged_dry_runs: HashMap::new(),
@@ -117,6 +120,8 @@ impl Autoscaler {
                 target.headroom = headroom(&self.catalog.snapshot(), target.stream, None);
             }
             let decision = self.decide(target, now);
+            self.metrics
+                .show(target.stream.name.as_str(), &decision.plan);
             self.log_hot_keys(target.stream, &decision.plan);
             let before = self.catalog.scaling(target.stream);
             let windows = self.settings(target.stream).windows(now);
@@ -196,6 +201,8 @@ impl Autoscaler {
     /// Drops the state of all streams that are not scaled any more.
     fn retain(&mut self, targets: &[ScalingTarget<'_>]) {
         let streams: HashSet<_> = targets.iter().map(|target| target.stream.uid).collect();
+        let names = targets.iter().map(|target| target.stream.name.to_string());
+        self.metrics.retain(&names.collect());
         self.streams.retain(|stream, _| streams.contains(stream));
         self.logged_hot_keys
             .retain(|stream| streams.contains(stream));
@@ -234,7 +241,10 @@ impl Autoscaler {
     async fn reshard(&self, change: SetShardBoundaries) {
         let (stream, reason) = (change.stream.clone(), change.reason.clone());
         match self.catalog.commit(change.into()).await {
-            Ok(_) => info!(%stream, reason, "resharding"),
+            Ok(_) => {
+                self.metrics.resharded(stream.as_str());
+                info!(%stream, reason, "resharding");
+            }
             Err(failure) => warn!(%stream, %failure, reason, "reshard failed, retrying"),
         }
     }

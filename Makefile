@@ -72,6 +72,10 @@ nightly: setup ## Every test at full length, more seeds and more chaos (some hou
 demo: binaries ## Send a year of flights through a stream during reshards and check every record
 	@tests/demo/demo.sh
 
+.PHONY: demo-cluster
+demo-cluster: binaries ## Watch a stream with three replicas follow its load on a new Kubernetes cluster, and check every record (root)
+	@tests/demo/cluster.sh
+
 .PHONY: example
 example: binaries ## Run a whole application behind a stream: NAME=cards, clicks, logs, sentiment or weather
 	@tools/setup/packages.sh pipes

@@ -170,15 +170,15 @@ def process_with(argument: str) -> int | None:
     return None
 
 
-def install(cluster: Cluster, namespace: str) -> Installation:
-    """As a user does it: the image, then the chart."""
+def install(cluster: Cluster, namespace: str, *more: str) -> Installation:
+    """As a user does it: the image, then the chart, with more arguments of Helm's."""
     cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
     make_namespace(cluster, namespace)
     # The first installation defines the kinds. Helm would not wait for those of another one.
     with cluster.once("kinds") as is_first:
         if is_first:
-            return release(cluster, namespace)
-    return release(cluster, namespace)
+            return release(cluster, namespace, *more)
+    return release(cluster, namespace, *more)
 
 
 def make_namespace(cluster: Cluster, name: str) -> None:

@@ -10,6 +10,8 @@ from image.anabranch import ROOT, USER
 from image.oci import File, Image, Layer, write
 
 NAME = "localhost/prometheus:debian"
+#: Values of the chart that install it.
+VALUES = ("prometheus.install=true", f"prometheus.image={NAME}", "prometheus.imagePullPolicy=Never")
 
 
 def build(target: Path) -> None:

@@ -1,0 +1,225 @@
+"""`make demo-cluster`: an autoscaled stream on a new Kubernetes cluster, under a load that rises and falls.
+
+It deletes the pod of a leader on the way, and verifies every record at the end. The exit code is 0 if all checks pass.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import shutil
+import signal
+import sys
+import textwrap
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from cluster.kubectl import KubectlError
+from e2e import prometheus_image
+from e2e.installation import Installation, install
+from harness.cluster import Cluster
+from harness.traffic import Producer
+
+MANIFEST = Path(__file__).with_name("clicks.yaml")
+STREAM = "clicks"
+#: Records a second. A shard accepts 1,000.
+LOW, HIGH = 300, 3_000
+RECORD_BYTES = 100
+LINE_SECONDS = 5
+SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+BEGAN = time.monotonic()
+
+
+class DemoError(Exception):
+    """Something that the demo promises did not happen."""
+
+
+def say(text: str, style: str = "0") -> None:
+    """Writes to the real standard output. What the harness prints about its waits is discarded."""
+    out = sys.__stdout__
+    minutes, seconds = divmod(int(time.monotonic() - BEGAN), 60)
+    width = shutil.get_terminal_size((130, 30)).columns - 8
+    lines = [part for line in text.splitlines() for part in textwrap.wrap(line, width, subsequent_indent="      ")]
+    text = "\n       ".join(lines)
+    if out.isatty() and "NO_COLOR" not in os.environ:
+        text = f"\033[{style}m{text}\033[0m"
+    # A closed terminal must not prevent the clean-up.
+    with contextlib.suppress(OSError):
+        print(f"{minutes:2}:{seconds:02}  {text}", file=out, flush=True)
+
+
+def step(text: str) -> None:
+    say(text, "1")
+
+
+class Watch:
+    """Waits for the stream, and meanwhile prints its load and each new reshard."""
+
+    def __init__(self, installation: Installation, producer: Producer) -> None:
+        self.installation, self.producer = installation, producer
+        self.reshards: list[str] = []
+        self.shards = 1
+        self.is_active = True
+        self._printed = (time.monotonic(), 0, 0)
+
+    def until(self, what: str, is_true: Callable[[], object], seconds: float = 180) -> None:
+        deadline = time.monotonic() + seconds
+        while True:
+            self._print_reshards()
+            self._print_load()
+            if is_true():
+                return
+            if time.monotonic() > deadline:
+                raise DemoError(f"not within {seconds} s: {what}")
+            time.sleep(1)
+
+    def _print_reshards(self) -> None:
+        objects = self.installation.get("datastreams,reshards")["items"]
+        status = next(it["status"] for it in objects if it["kind"] == "DataStream")
+        self.shards, self.is_active = status["shards"]["open"], status["phase"] == "Active"
+        for it in sorted(objects, key=lambda it: it["metadata"]["creationTimestamp"]):
+            name = it["metadata"]["name"]
+            if it["kind"] == "Reshard" and it["spec"].get("stream") == STREAM and name not in self.reshards:
+                self.reshards.append(name)
+                say(f"  Reshard {name}. " + it["spec"].get("reason", "").replace("; ", "\n    "), "36")
+
+    def _print_load(self) -> None:
+        now, written, throttled = time.monotonic(), len(self.producer.acknowledged), self.producer.throttled
+        at, written_before, throttled_before = self._printed
+        if now - at < LINE_SECONDS:
+            return
+        self._printed = (now, written, throttled)
+        rate = (written - written_before) / (now - at)
+        line = f"  {rate:6,.0f} records/s written   open shards: {'■' * self.shards} {self.shards}"
+        is_throttled = throttled > throttled_before
+        say(line + ("   throttled" if is_throttled else ""), "33" if is_throttled else "0")
+
+
+def set_up(cluster: Cluster) -> Installation:
+    step("Installing the chart, with its Prometheus")
+    cluster.load_image("prometheus", prometheus_image.build)
+    installation = install(cluster, "anabranch", "--set", ",".join(prometheus_image.VALUES))
+    step(f"kubectl apply -f tests/demo/{MANIFEST.name}")
+    say(textwrap.indent(MANIFEST.read_text(), "  "))
+    installation.kubectl("apply", "--filename", MANIFEST)
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=180s", f"datastream/{STREAM}")
+    return installation
+
+
+def warm_up(watch: Watch) -> None:
+    step(f"Putting {LOW} records a second. A shard accepts 1,000")
+    watch.producer.rate = LOW
+
+    def is_measured() -> bool:
+        load = watch.installation.get("datastream", STREAM)["status"].get("autoscaling", {}).get("load", 0)
+        return float(load) > 0 and watch.installation.condition(STREAM, "MetricsAvailable").get("status") == "True"
+
+    watch.until("the autoscaler reads the load from Prometheus", is_measured)
+
+
+def raise_load(watch: Watch) -> None:
+    step(f"Raising the load to {HIGH:,} records a second. The producer retries throttled records")
+    producer, began = watch.producer, time.monotonic()
+    producer.rate = HIGH
+    watch.until("throttling ends", lambda: watch.shards > 1 and producer.seconds_without_throttling(began) > 10)
+    say(f"  The last put was throttled {max(producer.throttled_at - began, 0):.0f} s after the step", "32")
+
+
+def delete_leader(watch: Watch) -> None:
+    installation, producer = watch.installation, watch.producer
+    shards = installation.get("shards", "--selector", f"anabranch.dev/stream={STREAM}")["items"]
+    newest = max((it for it in shards if it.get("status", {}).get("leader")), key=lambda it: it["spec"]["shardId"])
+    pod = newest["status"]["leader"]
+    step(f"Deleting the pod {pod}, the leader of {newest['spec']['shardId']}")
+    deleted, began = installation.get("pod", pod)["metadata"]["uid"], time.monotonic()
+    installation.kubectl("delete", "pod", pod, "--wait=false")
+
+    def is_back() -> bool:
+        pods = installation.get("pods", "--field-selector", f"metadata.name={pod}")["items"]
+        conditions = [it for new in pods if new["metadata"]["uid"] != deleted for it in new["status"].get("conditions", [])]
+        return any(it["type"] == "Ready" and it["status"] == "True" for it in conditions)
+
+    watch.until(f"{pod} is ready again", is_back)
+    times = [began, *sorted({it.at for it in producer.acknowledged.copy().values() if it.at > began}), time.monotonic()]
+    pause = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
+    say(f"  The pod is back. The longest time between two acknowledged puts was {pause:.1f} s", "32")
+
+
+def lower_load(watch: Watch) -> None:
+    step(f"Lowering the load to {LOW} records a second. Shards are merged after a minute of low load")
+    producer, most = watch.producer, watch.shards
+    producer.rate = LOW
+    watch.until("shards are merged", lambda: watch.shards < most and watch.is_active, 300)
+    producer.rate = 0
+    time.sleep(1)
+    watch.until("every record is acknowledged", lambda: len(producer.acknowledged) == producer.offered)
+
+
+def verify(installation: Installation, producer: Producer) -> str:
+    step(f"Reading all {producer.offered:,} records back")
+    by_key = installation.records(STREAM)
+    for key, records in by_key.items():
+        numbers = [number for number, _ in records]
+        if numbers != sorted(set(numbers)):
+            raise DemoError(f"the sequence numbers of {key} do not increase")
+    found = {record for records in by_key.values() for record in records}
+    expected = {(it.sequence_number, producer.data(number)) for number, it in producer.acknowledged.items()}
+    if lost := expected - found:
+        raise DemoError(f"{len(lost)} acknowledged records are lost or changed, such as {min(lost)}")
+    if foreign := {data for _, data in found} - {data for _, data in expected}:
+        raise DemoError(f"{len(foreign)} records were never put, such as {min(foreign)}")
+    # A put whose response was lost is stored again by the retry, as on AWS.
+    return (
+        f"All {len(expected):,} records are there, unchanged and with their sequence numbers. Duplicates: {len(found - expected)}"
+    )
+
+
+def run(cluster: Cluster) -> None:
+    installation = set_up(cluster)
+    with Producer(installation.kinesis(), STREAM, size=RECORD_BYTES, retries=True) as producer:
+        watch = Watch(installation, producer)
+        for scene in (warm_up, raise_load, delete_leader, lower_load):
+            scene(watch)
+    say(f"  {verify(installation, producer)}", "1;32")
+
+
+def interrupt(*_: object) -> None:
+    """Later signals must not interrupt the clean-up."""
+    ignore_signals()
+    raise KeyboardInterrupt
+
+
+def ignore_signals() -> None:
+    for number in SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+
+
+def main() -> int:
+    for number in SIGNALS:
+        signal.signal(number, interrupt)
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+    cluster = None
+    try:
+        step("Starting a Kubernetes cluster of three nodes on this machine. Ctrl-C removes it")
+        cluster = Cluster.made()
+        say(f"  To look around: {cluster.kubectl.program} --kubeconfig {cluster.kubectl.kubeconfig} -n anabranch get all")
+        run(cluster)
+    except KeyboardInterrupt:
+        return 130
+    except (DemoError, KubectlError, AssertionError) as error:
+        say(f"Failed: {error}", "1;31")
+        if cluster:
+            say(f"Logs, events and objects are in {cluster.keep('demo')}")
+        return 1
+    finally:
+        ignore_signals()
+        step("Removing the cluster")
+        Cluster.end()
+    return 0
+
+
+if __name__ == "__main__":
+    with contextlib.redirect_stdout(io.StringIO()):
+        sys.exit(main())

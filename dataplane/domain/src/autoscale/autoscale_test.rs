@@ -151,7 +151,7 @@ fn split_points_follow_the_load_and_not_the_range() {
     simulation.tick(&load);
     let plan = simulation.tick(&load);
     let cuts = plan.added_boundaries();
-    assert_eq!(cuts.len(), 6);
+    assert_eq!(cuts.len(), 5);
     assert!(cuts.iter().all(|cut| *cut <= first.end()), "{cuts:?}");
     assert!(plan.reason(500).contains("by load"));
 }
@@ -268,6 +268,8 @@ fn a_pause_a_reshard_and_missing_limits_prevent_plans() {
         records_per_sec: None,
     };
     assert_eq!(simulation.tick_with(&loads).hold, Some(Hold::NoLimits));
+    simulation.policy.min_shards = 8;
+    assert_eq!(simulation.tick_with(&loads).shards_after(), 8);
 }
 
 #[test]

@@ -64,6 +64,8 @@ fn surge(before: f64, report: &LoadReport) -> f64 {
     }
     let before = before.min(report.load);
     let volume = (report.load - before) * window;
-    let secs = ((volume - report.peak) / (report.peak - before).max(0.1)).clamp(1.0, window);
+    let secs = (volume - report.peak) / (report.peak - before).max(0.1);
+    // A producer that sends once a second has sent for `t + 1` seconds.
+    let secs = (secs + 0.5).clamp(1.0, window);
     before + volume / secs
 }

@@ -11,12 +11,6 @@ use super::policy::Policy;
 use super::shard_history::ShardHistory;
 use crate::{HashKey, ShardId, Timestamp};
 
-/// A boundary that returns within this time after its removal counts as flapping.
-const FLAP_WITHIN: Duration = Duration::from_hours(1);
-/// Flapping extends the stabilization window up to this duration.
-const WINDOW_MAX: Duration = Duration::from_hours(4);
-/// After this time a flapping boundary is treated like any other.
-const FLAP_EXPIRES_AFTER: Duration = Duration::from_hours(24);
 /// Maximum number of stored merges and count changes.
 pub(super) const STORED_EVENTS_MAX: usize = 64;
 /// The longest period of a rate, as in the `HorizontalPodAutoscaler`.
@@ -54,11 +48,6 @@ pub(super) struct Boundary {
     pub(super) stabilization: u32,
 }
 
-/// For how long the highest loads of a shard are kept: twice the longest stabilization window.
-pub(super) fn kept(policy: &Policy) -> Duration {
-    2 * WINDOW_MAX.max(policy.scale_down.stabilization)
-}
-
 impl History {
     /// Records the loads at `now`. Repeating a call changes nothing.
     pub fn observe(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
@@ -66,7 +55,7 @@ impl History {
             self.observe_shards(loads, now);
         }
         self.observe_readings(policy, loads, now);
-        self.observe_boundaries(loads, now);
+        self.observe_boundaries(policy, loads, now);
         self.observe_peak(policy, now);
         self.observed_at = Some(now);
     }
@@ -122,7 +111,9 @@ impl History {
                 continue;
             };
             let passed = history.observe(policy, reading, now);
-            if let Some(passed) = passed.filter(|_| history.is_settled(reading.at())) {
+            // A hot key is throttled all the time, which says nothing about the bursts of other shards.
+            let is_counted = history.is_settled(reading.at()) && history.averages.slow <= 1.0;
+            if let Some(passed) = passed.filter(|_| is_counted) {
                 let (report, secs) = (reading.report(), passed.min(THROTTLING_WINDOW));
                 self.throttled += report.throttled * secs.as_secs_f64();
                 self.offered += (report.accepted + report.throttled) * secs.as_secs_f64();
@@ -134,7 +125,7 @@ impl History {
 
     /// Detects merges from missing boundaries and splits from new ones, regardless of what caused them. The first
     /// observation only records the boundaries.
-    fn observe_boundaries(&mut self, loads: &StreamLoads, now: Timestamp) {
+    fn observe_boundaries(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
         let there = || loads.shards.iter().skip(1).map(|it| it.range.start());
         if !there().eq(self.boundaries.keys().copied()) {
             let there: BTreeSet<_> = there().collect();
@@ -148,15 +139,18 @@ impl History {
                     .extend(loads.shards.get(index).map(|shard| PastMerge {
                         range: shard.range,
                         at: now,
-                        stabilization: boundary.stabilization_at(now),
+                        stabilization: boundary.stabilization_at(policy, now),
                     }));
             }
+            let mut merges = Vec::from(std::mem::take(&mut self.merges));
+            merges.dedup();
+            self.merges = merges.into();
             keep_newest(&mut self.merges);
             let added = count(there.len() - self.boundaries.len());
             for key in there {
                 let boundary = Boundary {
                     made_at: now,
-                    stabilization: self.stabilization_of_new(key, now),
+                    stabilization: self.stabilization_of_new(policy, key, now),
                 };
                 self.boundaries.entry(key).or_insert(boundary);
             }
@@ -170,17 +164,17 @@ impl History {
             }
         }
         self.merges
-            .retain(|merge| now.saturating_since(merge.at) <= FLAP_WITHIN);
+            .retain(|merge| now.saturating_since(merge.at) <= policy.flap_within());
         self.changes
             .retain(|change| now.saturating_since(change.at) <= RATE_PERIOD_MAX);
     }
 
-    fn stabilization_of_new(&self, key: HashKey, now: Timestamp) -> u32 {
+    fn stabilization_of_new(&self, policy: &Policy, key: HashKey, now: Timestamp) -> u32 {
         // A boundary that is added in the reshard that removes another has moved, not returned.
         let missed = self.merges.iter().filter(|merge| {
             merge.range.contains(key)
                 && merge.at < now
-                && now.saturating_since(merge.at) <= FLAP_WITHIN
+                && now.saturating_since(merge.at) <= policy.flap_within()
         });
         let stabilization = missed
             .map(|merge| merge.stabilization.saturating_mul(2))
@@ -256,13 +250,12 @@ impl History {
         now: Timestamp,
     ) -> Duration {
         let window = policy.scale_down.stabilization;
-        if window >= WINDOW_MAX {
-            return window;
-        }
         let keys = [Some(shard.range.start()), shard.range.end().successor()];
         let boundaries = keys.into_iter().filter_map(|it| self.boundaries.get(&it?));
-        let factor = boundaries.map(|it| it.stabilization_at(now)).max();
-        window.saturating_mul(factor.unwrap_or(1)).min(WINDOW_MAX)
+        let factor = boundaries.map(|it| it.stabilization_at(policy, now)).max();
+        window
+            .saturating_mul(factor.unwrap_or(1))
+            .min(policy.merge_window_max())
     }
 
     /// The number of shards added and removed in the last `period`.
@@ -278,8 +271,8 @@ impl History {
 }
 
 impl Boundary {
-    pub(super) fn stabilization_at(&self, now: Timestamp) -> u32 {
-        if now.saturating_since(self.made_at) > FLAP_EXPIRES_AFTER {
+    pub(super) fn stabilization_at(&self, policy: &Policy, now: Timestamp) -> u32 {
+        if now.saturating_since(self.made_at) > policy.flap_kept() {
             1
         } else {
             self.stabilization

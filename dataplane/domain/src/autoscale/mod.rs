@@ -23,8 +23,8 @@
 //!   reshard, which stalls consumers. An idle shard costs least.
 //! * **Merges need evidence.** The highest loads of the shards within the stabilization window must fit one shard, even
 //!   if they all come at once. After a time without readings, the window starts again.
-//! * **Flapping doubles the stabilization window.** A boundary that returns within an hour after its removal stays
-//!   twice as long, up to four hours. After a day it is treated like any other.
+//! * **Flapping doubles the stabilization window.** A boundary that returns soon after its removal stays twice as
+//!   long. With the default window, a stream thus comes to keep the shards of its daily peak.
 //! * **Hot keys are isolated and reported.** A single key cannot be split, so there is no endless series of splits.
 //! * **The history contains observations, not decisions.** The same inputs give the same plan. A plan that was not
 //!   carried out is simply created again.
@@ -111,7 +111,9 @@ impl<'a> Inputs<'a> {
     }
 
     fn may_remove_boundaries(&self) -> bool {
-        self.policy.scale_down.select != SelectPolicy::Disabled && self.unmeasured() == 0
+        self.policy.scale_down.select != SelectPolicy::Disabled
+            && !self.loads.limits.are_none()
+            && self.unmeasured() == 0
     }
 }
 
@@ -156,11 +158,13 @@ pub fn decide(
     if loads.is_resharding {
         return plan.held(Hold::Resharding);
     }
+    let mut room = Room::of(inputs);
     if loads.limits.are_none() {
-        return plan.held(Hold::NoLimits);
+        reserve::split(inputs, &mut room, &mut plan);
+        plan.hold = plan.is_empty().then_some(Hold::NoLimits);
+        return plan;
     }
     plan.unmeasured = inputs.unmeasured();
-    let mut room = Room::of(inputs);
     match policy.strategy {
         Strategy::Load => splitting::split(inputs, sketches, &mut room, &mut plan),
         Strategy::AwsOnDemand => aws_on_demand::split(inputs, &mut room, &mut plan),
@@ -191,7 +195,7 @@ pub fn next_merge_at(
         now,
     };
     let is_due = |at| merging::due_at(inputs, at).is_some();
-    let (mut early, mut late) = (now, now.plus(history::kept(policy)));
+    let (mut early, mut late) = (now, now.plus(policy.loads_kept()));
     if policy.is_paused || !inputs.may_remove_boundaries() || is_due(early) || !is_due(late) {
         return None;
     }

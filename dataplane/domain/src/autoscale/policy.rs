@@ -142,6 +142,26 @@ impl Policy {
         }
     }
 
+    /// A boundary that returns within this time after its removal counts as flapping.
+    pub(super) fn flap_within(&self) -> Duration {
+        Duration::from_hours(1).max(4 * self.scale_down.stabilization)
+    }
+
+    /// Flapping extends the stabilization window up to this duration: a day by default.
+    pub(super) fn merge_window_max(&self) -> Duration {
+        Duration::from_hours(4).max(6 * self.scale_down.stabilization)
+    }
+
+    /// After this time a flapping boundary is treated like any other.
+    pub(super) fn flap_kept(&self) -> Duration {
+        6 * self.merge_window_max()
+    }
+
+    /// For how long the highest loads of a shard are needed.
+    pub(super) fn loads_kept(&self) -> Duration {
+        2 * self.merge_window_max()
+    }
+
     /// A shard above this load over 15 s will soon refuse records.
     pub fn split_above_fast(&self) -> f64 {
         self.split_above_slow().max(0.95)

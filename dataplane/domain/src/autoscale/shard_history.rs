@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::averages::Averages;
 use super::policy::Policy;
 use super::window_max::WindowMax;
-use super::{Reading, ShardLoad, history};
+use super::{Reading, ShardLoad};
 use crate::load_meter::{LoadReport, PEAK_WINDOW, RATE_WINDOW};
 use crate::{HashKeyRange, Timestamp};
 
@@ -153,7 +153,7 @@ impl ShardHistory {
         };
         let since = self.known.filter(is_continued).map_or(at, |(it, _)| it);
         self.known = Some((since, at));
-        let oldest = at.minus(history::kept(policy));
+        let oldest = at.minus(policy.loads_kept());
         self.peaks.add(self.peak_at(at), at, oldest);
         self.reads.add(report.read, at, oldest);
         self.means.add(self.averages.fast, at, oldest);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::history::share;
-use super::loads::{ShardLoad, count, shards_for};
+use super::loads::{ShardLoad, count, shards_for, width};
 use super::plan::{HotKey, Limit, Plan, Split, SplitReason};
 use super::policy::{HotKeyPolicy, SelectPolicy};
 use super::room::{Room, share_out};
@@ -16,11 +16,13 @@ use crate::{HashKey, Timestamp};
 /// Maximum number of parts of one split. A part that is still overloaded is split again a few seconds later.
 const PARTS_MAX: u32 = 16;
 /// A split provides for this multiple of the load, because a load that has grown usually goes on growing.
-const GROWTH: f64 = 1.5;
+const GROWTH: f64 = 1.3;
 /// Bursts cause a split if the stream throttles this fraction of its writes, …
 const THROTTLED_SHARE_MIN: f64 = 0.01;
 /// … or if the shard has throttled this many of them. Large records collide by chance, in any number of shards.
 const BURSTS_MIN: u32 = 3;
+/// The key of a burst is isolated only from a shard with more than this fraction of all hash keys.
+const ISOLATING_WIDTH_MIN: f64 = 1.0 / 32.0;
 /// A peak that is younger may still be growing.
 const PEAK_AGE_MIN: Duration = Duration::from_millis(500);
 /// A split for a consumer assumes at least this pace, because the consumer may be slow for a moment only.
@@ -196,15 +198,18 @@ impl Overload<'_> {
         let sketch = self.sketch(sketches);
         let is_one_key =
             |sketch| hot_key::saturating_key(self.shard.id, sketch, self.demand).is_some();
-        // The next burst may have another key, so isolating this one could go on for ever.
-        if self.cause == Cause::Bursts && sketch.is_some_and(is_one_key) {
+        // The next burst may have another key. Isolating each of them must not go on for ever.
+        let may_isolate = self.cause != Cause::Bursts
+            || width(self.shard.range) > ISOLATING_WIDTH_MIN
+                && self.history.bursts.is_some_and(|it| it.count >= BURSTS_MIN);
+        if !may_isolate && sketch.is_some_and(is_one_key) {
             return Vec::new();
         }
         let request = SplitRequest {
             demand: self.demand,
             target: inputs.policy.target / GROWTH,
             parts_max,
-            isolates: inputs.policy.hot_key == HotKeyPolicy::Isolate && self.cause != Cause::Bursts,
+            isolates: inputs.policy.hot_key == HotKeyPolicy::Isolate && may_isolate,
         };
         split_points(self.shard.range, sketch, &request, inputs.now)
     }

@@ -14,8 +14,15 @@ matplotlib.rcParams["svg.fonttype"] = "none"
 from matplotlib import pyplot  # noqa: E402  the backend is chosen before anything draws
 
 BEGIN, END = "<!-- report: make autoscale-report -->", "<!-- end of report -->"
-OURS, HPA, PRAVEGA = "Anabranch", "HPA, uniform", "Pravega"
-COLOURS = {OURS: "#1f6f8b", "AWS on-demand": "#d9822b", PRAVEGA: "#8a6fb0", "PIP-483": "#8f9aa3", HPA: "#b5483a"}
+OURS, RELEASED, RETRIES = "Anabranch", "743f1a3", ", with retries"
+COLOURS = {
+    OURS: "#1f6f8b",
+    RELEASED: "#6fb7a0",
+    "AWS on-demand": "#d9822b",
+    "Pravega": "#8a6fb0",
+    "PIP-483": "#8f9aa3",
+    "HPA, uniform": "#b5483a",
+}
 
 
 def main(figures: Path, docs: Path) -> None:
@@ -29,20 +36,17 @@ def main(figures: Path, docs: Path) -> None:
 
 
 def markdown(report: dict) -> str:
-    scenarios = list(dict.fromkeys(row["scenario"] for row in report["rows"]))
     seeds = ", ".join(map(str, report["seeds"]))
     skews = ", ".join(map(str, report["skews"]))
-    lines = [
-        f"Seeds {seeds}; Zipf exponents {skews}. Each figure covers all of them; traces use the first seed only.",
+    lines = [f"Seeds {seeds}; Zipf exponents {skews}. Traces use the first seed only.", ""]
+    lines += ["| Aim | Met | Figures |", "|---|---|---|"]
+    lines += [verdict(aim, figures) for aim, figures in aims(report)]
+    lines += [
         "",
-        "| Scenario | Policy | Throttled % (worst) | Resolved p50 / p99 (s) | Cost: ideal / 15 min minimum | Operations a day |",
-        "|---|---|---|---|---|---|",
+        "| Scenario | Policy | Throttled % | Resolved p50 / p99 (s) | Reshards a day | Open shards | Closed shards | Delay (s) |",
+        "|---|---|--:|--:|--:|--:|--:|--:|",
     ]
-    for scenario in scenarios:
-        for row in (row for row in report["rows"] if row["scenario"] == scenario):
-            lines.append(line(row))
-    lines += ["", "| Target | Met | Missed in |", "|---|---|---|"]
-    lines += [verdict(aim, failed) for aim, failed in aims(report, scenarios)]
+    lines += map(line, report["rows"])
     return "\n" + "\n".join(lines) + "\n\n"
 
 
@@ -52,63 +56,57 @@ def line(row: dict) -> str:
     cells = [
         row["scenario"] if row["rule"] == OURS else "",
         f"{bold}{row['rule']}{bold}",
-        f"{bold}{score['throttled_percent']:.3f}{bold} ({score['throttled_percent_worst']:.3f})",
+        f"{bold}{score['throttled_percent']:.3f}{bold}",
         f"{score['resolved_p50_secs']:.0f} / {score['resolved_p99_secs']:.0f}",
-        f"{score['cost_free']:.2f} / {score['cost_dwell']:.2f}",
-        f"{score['operations_per_day']:,.0f}",
+        *(f"{score[figure]:,.0f}" for figure in ("reshards_per_day", "open_shards", "closed_shards", "delay_max_secs")),
     ]
     return "| " + " | ".join(cells) + " |"
 
 
-def aims(report: dict, scenarios: list[str]) -> list[tuple[str, list[str]]]:
-    """What was aimed at, and the scenarios that miss it with their figure."""
+#: A scenario, its figure as text, and whether that meets the aim.
+Figure = tuple[str, str, bool]
+
+
+def aims(report: dict) -> list[tuple[str, list[Figure]]]:
     score = {(row["scenario"], row["rule"]): row["score"] for row in report["rows"]}
-    others = [rule for rule in COLOURS if rule != OURS]
-    found: list[tuple[str, list[str]]] = []
+    scenarios = [name for name, rule in score if rule == OURS]
 
-    def aim(text: str, over: list[str], missed) -> None:
-        found.append((text, [f"{name} ({said})" for name in over if (said := missed(name))]))
+    def named(*parts: str) -> list[str]:
+        return [name for name in scenarios if any(part in name for part in parts)]
 
-    def ours(name: str, figure: str) -> float:
-        return score[name, OURS][figure]
+    def at_most(names: list[str], figure: str, most: float, unit: str = "") -> list[Figure]:
+        values = [(name, score[name, OURS][figure]) for name in names]
+        return [(name, f"{round(value, 2):g}{unit}", value <= most) for name, value in values]
 
-    def above(figure: str, most: float, unit: str = ""):
-        return lambda name: f"{ours(name, figure):.3g}{unit}" if ours(name, figure) > most else ""
+    def throttling(name: str) -> Figure:
+        now, before = (round(score[name, rule]["throttled_percent"], 3) for rule in (OURS, RELEASED))
+        return name, f"{now:.3f} % against {before:.3f} %", now <= before
 
-    def than_the_best(name: str) -> str:
-        best = min((score[name, rule]["throttled_percent"], rule) for rule in others if (name, rule) in score)
-        mine = ours(name, "throttled_percent")
-        return f"{mine:.3f} % and {best[1]} {best[0]:.3f} %" if mine > best[0] else ""
+    def room(name: str) -> Figure:
+        now, before = (score[name, rule]["open_shards"] + score[name, rule]["closed_shards"] for rule in (OURS, RELEASED))
+        return name, f"{now / before:.0%}".replace("%", " %"), now <= before / 2
 
-    def than_hpa(name: str) -> str:
-        hpa = score[name, HPA]
-        times = ours(name, "cost_free") / hpa["cost_free"]
-        refused = ours(name, "throttled_percent") / max(hpa["throttled_percent"], 1e-9)
-        return f"{times:.2f}× at {refused:.0%}" if times > 1.5 or refused > 0.1 else ""
+    def retries(name: str) -> Figure:
+        factor = score[name, OURS]["open_shards"] / score[name.removesuffix(RETRIES), OURS]["open_shards"]
+        return name, f"{factor:.2f} ×", factor <= 2
 
-    def than_pravega(name: str) -> str:
-        mine, other = ours(name, "operations_per_day"), score[name, PRAVEGA]["operations_per_day"]
-        return f"{mine:,.0f} and {other:,.0f}" if mine >= other else ""
-
-    def than_hundredth(name: str) -> str:
-        mine, other = ours(name, "operations_per_day"), score[name, HPA]["operations_per_day"]
-        return f"{mine:,.0f} of {other:,.0f}" if mine > other / 100 else ""
-
-    rest = [name for name in scenarios if name != "diurnal"]
-    aim("Throttling: less than every other policy", scenarios, than_the_best)
-    aim("Throttling, step ×4: at most 0.2 %", ["step ×4"], above("throttled_percent", 0.2, " %"))
-    aim("Throttling, diurnal: at most 0.02 %", ["diurnal"], above("throttled_percent", 0.02, " %"))
-    aim("Resolved, p50: at most 15 s", scenarios, above("resolved_p50_secs", 15, " s"))
-    aim("Resolved, p99: at most 60 s", scenarios, above("resolved_p99_secs", 60, " s"))
-    aim("Cost, diurnal: at most 2.0", ["diurnal"], above("cost_free", 2.0))
-    aim("Cost, others: at most 1.5 × HPA with a tenth of its throttling", rest, than_hpa)
-    aim("Operations: fewer than Pravega", scenarios, than_pravega)
-    aim("Operations: a hundredth of HPA", scenarios, than_hundredth)
-    return [(text, failed) for text, failed in found]
+    traces = report["traces"]
+    found = [
+        ("Periodic batches: at most 1 % throttled after a minute", at_most(named("batch"), "adapted_throttled_percent", 1, " %")),
+        ("Traces: at most 50 reshards a day", at_most(traces, "reshards_per_day", 50)),
+        (f"Traces: at most half the open and closed shards of {RELEASED}", [room(name) for name in traces]),
+        ("Retries: at most twice the shards", [retries(name) for name in named(RETRIES)]),
+        ("Slow readers: less than 30 s behind after 5 minutes", at_most(named("reader"), "adapted_delay_max_secs", 29, " s")),
+        ("A scheduled step: nothing throttled", at_most(named("scheduled"), "throttled_percent", 0, " %")),
+    ]
+    more = [figure for figure in map(throttling, scenarios) if not figure[2]]
+    return [(f"No scenario throttles more than with {RELEASED}", more)] + [(aim, figures) for aim, figures in found if figures]
 
 
-def verdict(aim: str, failed: list[str]) -> str:
-    return f"| {aim} | {'no' if failed else 'yes'} | {'; '.join(failed)} |"
+def verdict(aim: str, figures: list[Figure]) -> str:
+    """The figures that miss the aim by name, or all of them without."""
+    missed = [f"{name}: {text}" for name, text, is_met in figures if not is_met]
+    return f"| {aim} | {'no' if missed else 'yes'} | {'; '.join(missed or [text for _, text, _ in figures])} |"
 
 
 def draw(report: dict, path: Path) -> None:

@@ -1,7 +1,7 @@
 //! What the autoscaler's rule does to streams over hours and days, second by second, beside the rules of others.
 //!
-//! Runs the product's own decision ([`anabranch_domain::autoscale`]) and its own load sketch; simulated are keys, load, metrics
-//! that are scraped, and the time that a reshard takes. Writes figures as JSON; `plot.py` and `page.py` make them readable.
+//! Runs the product's own decision ([`anabranch_domain::autoscale`]), load meter and load sketch; simulated are keys,
+//! producers, a consumer, scrapes and the time that a reshard takes. Writes figures as JSON; `page.py` makes them readable.
 //! The same arguments give the same bytes.
 
 #![allow(
@@ -11,11 +11,14 @@
     reason = "seconds, shards and shares of a simulation: small, and not exact to begin with"
 )]
 
+mod consumer;
 mod keys;
 mod noise;
 mod policies;
+mod producers;
 mod scenario;
 mod score;
+mod shard;
 mod simulation;
 mod stream;
 mod trace;
@@ -47,7 +50,6 @@ struct Course {
     rule: &'static str,
     load: Vec<f64>,
     shards: Vec<f64>,
-    throttled: Vec<f64>,
 }
 
 #[derive(Serialize)]
@@ -75,88 +77,75 @@ fn main() -> anyhow::Result<()> {
             }
             "--only" => only = Some(value()?),
             "--skew" => skews = vec![value()?.parse().context("skew")?],
-            "--ours" => rules = vec![Rule::Anabranch],
+            "--ours" => rules = Rule::OURS.to_vec(),
             "--traces" => traces = Some(PathBuf::from(value()?)),
             _ => out = Some(PathBuf::from(argument)),
         }
     }
     let out = out.context("say where to write to")?;
     let mut scenarios = Scenario::generated();
-    let mut names = Vec::new();
     if let Some(folder) = traces {
-        for (name, trace) in trace::read_folder(&folder)? {
-            names.push(name.clone());
-            scenarios.push(Scenario::of_trace(name, trace));
-        }
+        scenarios.extend(trace::read_folder(&folder)?);
     }
     if let Some(only) = &only {
         scenarios.retain(|scenario| scenario.name.contains(only));
     }
-    let report = run(&scenarios, &rules, seeds, skews, names);
+    let report = run(&scenarios, &rules, seeds, skews);
     std::fs::write(&out, serde_json::to_vec_pretty(&report)?)
         .with_context(|| format!("write {}", out.display()))?;
-    for row in &report.rows {
-        let Score {
-            throttled_percent,
-            resolved_p50_secs,
-            resolved_p99_secs,
-            cost_free,
-            cost_dwell,
-            operations_per_day,
-            ..
-        } = row.score;
-        println!(
-            "{:28} {:14} throttled {throttled_percent:8.3} %  resolved {resolved_p50_secs:5.0} {resolved_p99_secs:6.0} s  cost {cost_free:5.2} {cost_dwell:5.2}  operations/day {operations_per_day:8.1}",
-            row.scenario, row.rule
-        );
-    }
     Ok(())
 }
 
-fn run(
-    scenarios: &[Scenario],
-    rules: &[Rule],
-    seeds: Vec<u64>,
-    skews: Vec<f64>,
-    traces: Vec<String>,
-) -> Report {
-    let mut report = Report {
-        seeds,
-        skews,
-        traces,
-        rows: Vec::new(),
-        courses: Vec::new(),
-    };
+fn run(scenarios: &[Scenario], rules: &[Rule], seeds: Vec<u64>, skews: Vec<f64>) -> Report {
+    let (mut rows, mut courses) = (Vec::new(), Vec::new());
     for scenario in scenarios {
-        for &rule in rules {
-            let mut scores = Vec::new();
-            for (place, &skew) in report.skews.iter().enumerate() {
-                // Traces are long: one seed is as much as many of the others.
-                let seeds = if scenario.is_trace() {
-                    &report.seeds[..1]
-                } else {
-                    &report.seeds[..]
-                };
-                for &seed in seeds {
-                    let outcome = simulation::simulate(scenario, rule, skew, seed);
-                    if place == report.skews.len() / 2 && seed == report.seeds[0] {
-                        report.courses.push(Course {
-                            scenario: scenario.name.clone(),
-                            rule: rule.name(),
-                            load: outcome.by_minute(|second| second.offered),
-                            shards: outcome.by_minute(|second| second.shards),
-                            throttled: outcome.by_minute(|second| second.refused),
-                        });
-                    }
-                    scores.push(outcome);
-                }
-            }
-            report.rows.push(Row {
+        // Traces are long: one seed is as much as many of the others.
+        let seeds = &seeds[..if scenario.is_trace() { 1 } else { seeds.len() }];
+        let skews = &skews[..if scenario.has_even_keys {
+            1
+        } else {
+            skews.len()
+        }];
+        // The other rules are compared on smooth load with skew, which is what they were made for.
+        let is_for_all = !scenario.has_even_keys && scenario.adapted_from == 0;
+        for &rule in rules
+            .iter()
+            .filter(|it| is_for_all || Rule::OURS.contains(it))
+        {
+            let outcomes: Vec<_> = std::thread::scope(|scope| {
+                let runs = skews.iter().flat_map(|&skew| {
+                    let run = move |&seed| {
+                        scope.spawn(move || simulation::simulate(scenario, rule, skew, seed))
+                    };
+                    seeds.iter().map(run)
+                });
+                let runs: Vec<_> = runs.collect();
+                runs.into_iter()
+                    .map(|run| run.join().expect("a run does not panic"))
+                    .collect()
+            });
+            let plotted = &outcomes[skews.len() / 2 * seeds.len()];
+            courses.extend(is_for_all.then(|| Course {
                 scenario: scenario.name.clone(),
                 rule: rule.name(),
-                score: Score::of(&scores),
+                load: plotted.by_minute(|second| second.offered),
+                shards: plotted.by_minute(|second| second.shards),
+            }));
+            let score = Score::of(&outcomes, scenario.adapted_from);
+            println!("{:36} {:14} {score}", scenario.name, rule.name());
+            rows.push(Row {
+                scenario: scenario.name.clone(),
+                rule: rule.name(),
+                score,
             });
         }
     }
-    report
+    let traces = scenarios.iter().filter(|it| it.is_trace());
+    Report {
+        seeds,
+        skews,
+        traces: traces.map(|it| it.name.clone()).collect(),
+        rows,
+        courses,
+    }
 }

@@ -2,74 +2,72 @@
 
 use serde::Serialize;
 
-use crate::simulation::Outcome;
+use crate::simulation::{Outcome, Second};
 
 /// Over all runs of one rule in one scenario.
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Score {
-    /// Refused of what was offered, less what one key makes unavoidable.
+    /// Refused at the first attempt of what was offered, less what one key makes unavoidable.
     pub(crate) throttled_percent: f64,
-    /// The worst run's.
-    pub(crate) throttled_percent_worst: f64,
+    /// The same, from when the rule has had the time to adapt.
+    pub(crate) adapted_throttled_percent: f64,
     /// From the first refused record of an overload to its last.
     pub(crate) resolved_p50_secs: f64,
     pub(crate) resolved_p99_secs: f64,
-    /// Overloads.
-    pub(crate) overloads: usize,
-    /// Shard-hours over those of one who knows the future and changes for free.
-    pub(crate) cost_free: f64,
-    /// The same, of one who keeps every shard for 15 minutes.
-    pub(crate) cost_dwell: f64,
-    /// Splits and merges.
-    pub(crate) operations_per_day: f64,
+    pub(crate) reshards_per_day: f64,
+    /// Means over time. A closed shard counts for a day.
+    pub(crate) open_shards: f64,
+    pub(crate) closed_shards: f64,
+    /// The greatest delay of the consumer, and the same from when the rule has had the time to adapt.
+    pub(crate) delay_max_secs: f64,
+    pub(crate) adapted_delay_max_secs: f64,
 }
 
 /// Refused less than this part of a second's load is no overload: a peak of one second in a shard that is nearly full.
 const OVERLOAD_FROM: f64 = 0.01;
 /// An overload is over when nothing was refused for so long.
 const OVER_AFTER_SECS: usize = 60;
-/// How long the one who knows the future keeps a shard.
-const DWELL_SECS: usize = 15 * 60;
 
 impl Score {
-    pub(crate) fn of(outcomes: &[Outcome]) -> Self {
-        let shares: Vec<_> = outcomes.iter().map(throttled).collect();
+    pub(crate) fn of(outcomes: &[Outcome], adapted_from: usize) -> Self {
         let mut overloads: Vec<_> = outcomes.iter().flat_map(overloads).collect();
         overloads.sort_unstable();
-        let shard_secs: f64 = outcomes.iter().map(shard_secs).sum();
-        let free: f64 = outcomes
-            .iter()
-            .map(|it| needed(it).iter().sum::<f64>())
-            .sum();
-        let dwell: f64 = outcomes
-            .iter()
-            .map(|it| kept(&needed(it)).sum::<f64>())
-            .sum();
-        let days: f64 = outcomes
-            .iter()
-            .map(|it| it.seconds.len() as f64 / 86_400.0)
-            .sum();
-        let operations: u64 = outcomes.iter().map(|it| it.operations).sum();
+        let from = |first: usize| outcomes.iter().flat_map(move |it| &it.seconds[first..]);
+        let seconds = from(0).count() as f64;
+        let sum = |first, of: fn(&Second) -> f64| from(first).map(of).sum::<f64>();
+        let throttled = |first| 100.0 * sum(first, |it| it.refused) / sum(first, |it| it.offered);
+        let delay = |first| from(first).map(|it| it.delay).fold(0.0, f64::max);
+        let reshards: u64 = outcomes.iter().map(|it| it.reshards).sum();
         Self {
-            throttled_percent: 100.0 * shares.iter().sum::<f64>() / shares.len() as f64,
-            throttled_percent_worst: 100.0 * shares.iter().copied().fold(0.0, f64::max),
+            throttled_percent: throttled(0),
+            adapted_throttled_percent: throttled(adapted_from),
             resolved_p50_secs: quantile(&overloads, 0.5),
             resolved_p99_secs: quantile(&overloads, 0.99),
-            overloads: overloads.len(),
-            cost_free: shard_secs / free,
-            cost_dwell: shard_secs / dwell,
-            operations_per_day: operations as f64 / days,
+            reshards_per_day: reshards as f64 * 86_400.0 / seconds,
+            open_shards: sum(0, |it| it.shards) / seconds,
+            closed_shards: sum(0, |it| it.closed_shards) / seconds,
+            delay_max_secs: delay(0),
+            adapted_delay_max_secs: delay(adapted_from),
         }
     }
 }
 
-fn throttled(outcome: &Outcome) -> f64 {
-    let offered: f64 = outcome.seconds.iter().map(|it| it.offered).sum();
-    outcome.seconds.iter().map(|it| it.refused).sum::<f64>() / offered
-}
-
-fn shard_secs(outcome: &Outcome) -> f64 {
-    outcome.seconds.iter().map(|it| it.shards).sum()
+impl std::fmt::Display for Score {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "throttled {:7.4} % ({:7.4})  resolved {:3.0} {:4.0} s  reshards {:5.1}  open {:5.1}  closed {:6.1}  delay {:4.0} s ({:4.0})",
+            self.throttled_percent,
+            self.adapted_throttled_percent,
+            self.resolved_p50_secs,
+            self.resolved_p99_secs,
+            self.reshards_per_day,
+            self.open_shards,
+            self.closed_shards,
+            self.delay_max_secs,
+            self.adapted_delay_max_secs,
+        )
+    }
 }
 
 fn overloads(outcome: &Outcome) -> Vec<usize> {
@@ -89,33 +87,6 @@ fn overloads(outcome: &Outcome) -> Vec<usize> {
     }
     lengths.extend(current.map(|(first, last)| last - first + 1));
     lengths
-}
-
-/// The shards that each second needs, if the load could be cut anywhere.
-fn needed(outcome: &Outcome) -> Vec<f64> {
-    let loads = outcome.seconds.iter().map(|it| it.offered);
-    loads.map(|load| load.ceil().max(1.0)).collect()
-}
-
-/// The same, with each shard kept for a while: the greatest need of the last minutes.
-fn kept(needed: &[f64]) -> impl Iterator<Item = f64> + '_ {
-    let mut greatest = std::collections::VecDeque::new();
-    needed.iter().enumerate().map(move |(second, &need)| {
-        while greatest
-            .back()
-            .is_some_and(|&(_, least): &(usize, f64)| least <= need)
-        {
-            greatest.pop_back();
-        }
-        greatest.push_back((second, need));
-        while greatest
-            .front()
-            .is_some_and(|&(when, _)| when + DWELL_SECS <= second)
-        {
-            greatest.pop_front();
-        }
-        greatest.front().map_or(need, |&(_, most)| most)
-    })
 }
 
 fn quantile(sorted: &[usize], part: f64) -> f64 {

@@ -3,6 +3,7 @@
 use crate::keys::Keys;
 use crate::noise::normal;
 use crate::policies::Rule;
+use crate::producers::Producers;
 use crate::scenario::{Scenario, WARM_UP};
 use crate::stream::SimulatedStream;
 
@@ -13,12 +14,15 @@ pub(crate) struct Second {
     /// Refused, less what one key makes unavoidable.
     pub(crate) refused: f64,
     pub(crate) shards: f64,
+    pub(crate) closed_shards: f64,
+    /// The age of the oldest record that the consumer has not read, in seconds.
+    pub(crate) delay: f64,
 }
 
 /// One run, without its warm-up.
 pub(crate) struct Outcome {
     pub(crate) seconds: Vec<Second>,
-    pub(crate) operations: u64,
+    pub(crate) reshards: u64,
 }
 
 impl Outcome {
@@ -37,29 +41,34 @@ pub(crate) fn simulate(scenario: &Scenario, rule: Rule, skew: f64, seed: u64) ->
     // The keys and the load are the same for every rule.
     let mut random = fastrand::Rng::with_seed(seed ^ skew.to_bits());
     let keys = Keys::new(skew, &mut random);
-    let mut stream = SimulatedStream::new(keys, rule.shards_to_begin_with(scenario.base));
-    let mut policy = rule.start(seed);
-    let (mut drift, mut operations_before) = (0.0, 0);
+    let shards = rule.shards_to_begin_with(scenario.base);
+    let mut stream = SimulatedStream::new(keys, shards, rule == Rule::Anabranch);
+    let mut producers = Producers::new(scenario.habits);
+    let mut policy = rule.start(seed, scenario);
+    let (mut drift, mut reshards_before) = (0.0, 0);
     let mut seconds = Vec::with_capacity(scenario.seconds);
     for second in 0..WARM_UP + scenario.seconds {
         drift = 0.95 * drift + 0.015 * normal(&mut random);
         let load = scenario.load(second) * (1.0 + drift).max(0.0);
         stream.advance(second);
-        let shape = scenario.shape(second);
-        let taken = stream.take(load, shape, second, rule == Rule::Anabranch, &mut random);
+        let keys = (&stream.keys, scenario.shape(second));
+        let taken = producers.put(&mut stream.shards, keys, load, second, &mut random);
+        let delay = (stream.consumer).read(&mut stream.shards, scenario.speed(second), second);
         policy.tick(&mut stream, second);
         if second < WARM_UP {
-            operations_before = stream.operations;
+            reshards_before = stream.reshards;
             continue;
         }
         seconds.push(Second {
             offered: taken.offered,
             refused: (taken.refused - taken.unavoidable).max(0.0),
             shards: stream.shards.len() as f64,
+            closed_shards: stream.closed_shards() as f64,
+            delay: delay as f64,
         });
     }
     Outcome {
         seconds,
-        operations: stream.operations - operations_before,
+        reshards: stream.reshards - reshards_before,
     }
 }

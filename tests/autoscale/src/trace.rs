@@ -4,6 +4,8 @@ use std::path::Path;
 
 use anyhow::Context as _;
 
+use crate::scenario::Scenario;
+
 /// The median of what is not nothing becomes so many shards.
 const MEDIAN_SHARDS: f64 = 4.0;
 /// A week is enough, and what a machine bears.
@@ -13,8 +15,8 @@ const SHARDS_MAX: f64 = 120.0;
 /// The traces have a value every five minutes.
 const SECONDS_A_VALUE: usize = 300;
 
-/// Every CSV file of a folder, by name.
-pub(crate) fn read_folder(folder: &Path) -> anyhow::Result<Vec<(String, Vec<f64>)>> {
+/// Every CSV file of a folder, by name: once with ramps between its values, and once with steps.
+pub(crate) fn read_folder(folder: &Path) -> anyhow::Result<Vec<Scenario>> {
     let entries =
         std::fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))?;
     let mut paths: Vec<_> = entries
@@ -22,15 +24,23 @@ pub(crate) fn read_folder(folder: &Path) -> anyhow::Result<Vec<(String, Vec<f64>
         .filter(|path| path.extension().is_some_and(|end| end == "csv"))
         .collect();
     paths.sort();
-    paths
-        .into_iter()
-        .map(|path| {
-            let text = std::fs::read_to_string(&path)
-                .with_context(|| format!("read {}", path.display()))?;
-            let name = path.file_stem().unwrap_or_default().to_string_lossy();
-            Ok((name.into_owned(), seconds(&text)))
-        })
-        .collect()
+    let mut traces = Vec::new();
+    for path in paths {
+        let text =
+            std::fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let ramps = seconds(&text);
+        anyhow::ensure!(
+            !ramps.is_empty(),
+            "{} has no load: lines of `time,value` are expected",
+            path.display()
+        );
+        let steps = (0..ramps.len()).map(|second| ramps[second - second % SECONDS_A_VALUE]);
+        let mut steps = Scenario::of_trace(&format!("{name}, in steps"), steps.collect());
+        steps.has_even_keys = true;
+        traces.extend([Scenario::of_trace(&name, ramps), steps]);
+    }
+    Ok(traces)
 }
 
 fn seconds(text: &str) -> Vec<f64> {

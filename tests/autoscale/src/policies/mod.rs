@@ -5,14 +5,24 @@ mod aws_on_demand;
 mod hpa;
 mod pip_483;
 mod pravega;
+mod released;
 
-use crate::stream::{Shard, SimulatedStream};
+use crate::scenario::Scenario;
+use crate::shard::Shard;
+use crate::stream::SimulatedStream;
+
+/// How often our rules see the load.
+const SCRAPE_SECS: usize = 5;
+/// Until the query is answered and a `Reshard` is begun.
+const DELAY_SECS: usize = 2;
 
 /// One rule.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rule {
     /// `anabranch_domain::autoscale`.
     Anabranch,
+    /// The same in an earlier release.
+    Released,
     /// Kinesis on-demand.
     AwsOnDemand,
     /// Pravega's `AutoScaleProcessor`.
@@ -30,8 +40,10 @@ pub(crate) trait Policy {
 }
 
 impl Rule {
-    pub(crate) const ALL: [Self; 5] = [
+    pub(crate) const OURS: [Self; 2] = [Self::Anabranch, Self::Released];
+    pub(crate) const ALL: [Self; 6] = [
         Self::Anabranch,
+        Self::Released,
         Self::AwsOnDemand,
         Self::Pravega,
         Self::Pip483,
@@ -41,6 +53,7 @@ impl Rule {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Anabranch => "Anabranch",
+            Self::Released => "743f1a3",
             Self::AwsOnDemand => "AWS on-demand",
             Self::Pravega => "Pravega",
             Self::Pip483 => "PIP-483",
@@ -48,9 +61,10 @@ impl Rule {
         }
     }
 
-    pub(crate) fn start(self, seed: u64) -> Box<dyn Policy> {
+    pub(crate) fn start(self, seed: u64, scenario: &Scenario) -> Box<dyn Policy> {
         match self {
-            Self::Anabranch => Box::new(anabranch::Anabranch::new(seed)),
+            Self::Anabranch => Box::new(anabranch::Anabranch::new(seed, scenario.window.clone())),
+            Self::Released => Box::new(released::Released::new(seed)),
             Self::AwsOnDemand => Box::new(aws_on_demand::AwsOnDemand::new(seed)),
             Self::Pravega => Box::new(pravega::Pravega::new()),
             Self::Pip483 => Box::new(pip_483::Pip483::new()),

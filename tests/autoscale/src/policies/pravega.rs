@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use anabranch_domain::ShardId;
 
 use super::{Means, even_cuts};
-use crate::stream::{Shard, SimulatedStream};
+use crate::shard::Shard;
+use crate::stream::SimulatedStream;
 
 const TARGET: f64 = 0.65;
 const MUTE_SECS: usize = 600;

@@ -203,7 +203,7 @@ pub struct DataStreamSpec {
     #[serde(default)]
     pub durability: Durability,
 
-    /// Automatic splits and merges that follow the traffic. Defaults to off with mode `Provisioned`, and to 4 to 200 shards
+    /// Automatic splits and merges that follow the traffic. Defaults to off with mode `Provisioned`, and to 4 to 10,000 shards
     /// with mode `OnDemand`. The annotation `anabranch.dev/autoscaling-paused: "true"` pauses it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<Autoscaling>,

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anabranch_catalog::autoscaler::ScalingMetrics;
+use anabranch_catalog::autoscaler::{ConsumerLags, ScalingMetrics};
 use anabranch_catalog::{Autoscaler, Executor, Reconciler, manifests};
 use anabranch_client::{Credentials, Endpoint, Kinesis};
 use anabranch_console::{Console, TokenReviewer};
-use anabranch_consumers::ConsumerMonitor;
+use anabranch_consumers::{ConsumerLag, ConsumerMonitor, known_lags};
 use anabranch_crds::{DesiredStream, Manifests};
 use anabranch_domain::AccountId;
 use anabranch_gateway::{
@@ -42,6 +42,8 @@ pub(super) struct RunningServer {
     tasks: TaskTracker,
     /// The access key of the pipes in this process.
     own_key: Credentials,
+    /// From the consumer monitor to the autoscaler.
+    lags: Arc<ConsumerLags>,
     /// Cancelled first, because pipes are clients of this server.
     stop_pipes: CancellationToken,
     /// Cancelled next, to stop accepting requests.
@@ -92,6 +94,7 @@ impl RunningServer {
             connections,
             tasks,
             own_key,
+            lags: Arc::default(),
             stop_pipes: CancellationToken::new(),
             stop_requests,
             stop_background,
@@ -148,7 +151,9 @@ impl RunningServer {
         };
         let catalog = Arc::clone(&services.catalog);
         let snapshot = move || catalog.snapshot();
-        let monitoring = monitor.run(snapshot, |_| {}, self.stop_background.clone());
+        let lags = Arc::clone(&self.lags);
+        let report = move |measured: &[ConsumerLag]| lags.replace(known_lags(measured));
+        let monitoring = monitor.run(snapshot, report, self.stop_background.clone());
         self.tasks.spawn(monitoring);
         let storing = store_positions(Arc::clone(services), self.stop_background.clone());
         self.tasks.spawn(storing);
@@ -176,7 +181,8 @@ impl RunningServer {
             desired_streams,
             StateCache::new(Some(options.data_dir.clone())),
             ScalingMetrics::register(&components.registry)?,
-        );
+        )
+        .with_lags(Arc::clone(&self.lags));
         self.tasks
             .spawn(autoscaler.run(self.stop_background.clone()));
         Ok(())

@@ -12,22 +12,26 @@ import os
 import re
 import signal
 import subprocess
-import threading
 import time
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
 from e2e import prometheus_image
 from e2e.installation import Installation, process_of
+from harness.traffic import Producer
+from image.anabranch import ROOT
+from upgrade.consumer import Consumer
 
 pytestmark = pytest.mark.timeout(900)
 
 # A tenth of what a shard may take by default, so that a busy machine can offer it too.
 LIMITS = {"writeBytesPerSecond": 100 << 10}
 RECORD_BYTES = 1600
-BATCH = 16
+#: Records a second that a shard accepts.
+SHARD = LIMITS["writeBytesPerSecond"] // RECORD_BYTES
 
 PASSWORD = "let-me-ask"
 # Of it, as Prometheus keeps passwords.
@@ -38,59 +42,13 @@ PASSWORD_BCRYPT = "$2b$06$Ye4enGopv/5Jor4EVas.VeGtCZojPB7L2UAs8NvOAklAyvzieTl0i"
 def measured(installation: Installation) -> Iterator[Installation]:
     """The installation with the chart's own Prometheus."""
     installation.cluster.load_image("prometheus", prometheus_image.build)
-    settings = {"install": "true", "image": prometheus_image.NAME, "imagePullPolicy": "Never"}
-    installation.upgrade(*(f"prometheus.{key}={value}" for key, value in settings.items()))
+    installation.upgrade(*prometheus_image.VALUES)
     yield installation
 
 
-class Producer:
-    """PutRecords at a rate that can be changed. What is refused is counted and not repeated, so the rate is what is offered."""
-
-    def __init__(self, installation: Installation, stream: str, keys: list[str] | None = None) -> None:
-        self._kinesis = installation.kinesis()
-        self._stream = stream
-        self._keys = keys
-        self.bytes_per_second = 0
-        self.put = self.refused = 0
-        self.refused_at = 0.0
-        self.failures: list[Exception] = []
-        self._stop = threading.Event()
-
-    def __enter__(self) -> Producer:
-        self._thread = threading.Thread(target=self._run)
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._stop.set()
-        self._thread.join()
-
-    def _run(self) -> None:
-        due, count = time.monotonic(), 0
-        while not self._stop.is_set():
-            pause = due - time.monotonic()
-            if self.bytes_per_second == 0 or pause > 0:
-                self._stop.wait(pause if self.bytes_per_second else 0.1)
-                due = max(due, time.monotonic() - 1)
-                if self.bytes_per_second == 0:
-                    continue
-            records = []
-            for _ in range(BATCH):
-                key = self._keys[count % len(self._keys)] if self._keys else str(count)
-                records.append({"PartitionKey": key, "Data": os.urandom(RECORD_BYTES)})
-                count += 1
-            due += BATCH * RECORD_BYTES / self.bytes_per_second
-            try:
-                answer = self._kinesis.put_records(StreamName=self._stream, Records=records)
-            except Exception as error:  # noqa: BLE001  whatever it is, the story is about it
-                self.failures.append(error)
-                continue
-            self.put += BATCH
-            if answer["FailedRecordCount"]:
-                codes = {record.get("ErrorCode") for record in answer["Records"]} - {None}
-                assert codes == {"ProvisionedThroughputExceededException"}, codes
-                self.refused += answer["FailedRecordCount"]
-                self.refused_at = time.monotonic()
+def producer_of(installation: Installation, stream: str, shards: float, **options: object) -> Producer:
+    """Offers what so many shards accept. It does not retry a throttled record."""
+    return Producer(installation.kinesis(), stream, shards * SHARD, size=RECORD_BYTES, **options)
 
 
 def autoscaling(installation: Installation, stream: str) -> dict:
@@ -127,40 +85,96 @@ def test_a_stream_splits_after_its_leader_was_away(installation: Installation) -
 
     spec = {"shardLimits": LIMITS, "autoscaling": {"minShards": 1, "maxShards": 8}}
     installation.kubectl("patch", "datastream", "returned", "--type=merge", "--patch", json.dumps({"spec": spec}))
-    with Producer(installation, "returned") as producer:
-        producer.bytes_per_second = 4 * LIMITS["writeBytesPerSecond"]
+    with producer_of(installation, "returned", 4) as producer:
         installation.until("shards are split", lambda: open_shards(installation, "returned") >= 4, 120)
     assert not producer.failures, producer.failures[:3]
     assert "no Prometheus is configured" in installation.condition("returned", "MetricsAvailable")["message"]
 
 
+def reshards(installation: Installation, stream: str) -> list[dict]:
+    found = [it for it in installation.get("reshards")["items"] if it["spec"]["stream"] == stream]
+    return sorted(found, key=lambda it: it["metadata"]["creationTimestamp"])
+
+
+def until_measured(installation: Installation, stream: str) -> None:
+    """Until the autoscaler has the load from Prometheus."""
+    installation.until("its load is seen", lambda: float(autoscaling(installation, stream).get("load") or 0) > 0.3, 120)
+    is_available = lambda: installation.condition(stream, "MetricsAvailable")["status"] == "True"  # noqa: E731
+    installation.until("Prometheus has its load", is_available, 120)
+
+
 def test_a_step_is_answered(measured: Installation) -> None:
-    behavior = {"scaleDown": {"stabilizationWindowSeconds": 60}}
-    measured.stream("step", 2, shardLimits=LIMITS, autoscaling={"minShards": 2, "maxShards": 32, "behavior": behavior})
+    settings = {"minShards": 1, "maxShards": 32, "behavior": {"scaleDown": {"stabilizationWindowSeconds": 60}}}
+    measured.stream("step", 1, replication={"factor": 3}, shardLimits=LIMITS, autoscaling=settings)
     measured.keep_stream("step")  # For the last story.
-    with Producer(measured, "step") as producer:
-        producer.bytes_per_second = 100_000
-        measured.until("its load is seen", lambda: float(autoscaling(measured, "step").get("load") or 0) > 0.7, 120)
-        available = measured.condition("step", "MetricsAvailable")
-        assert available["status"] == "True", available
-        refused_before = producer.refused
+    with producer_of(measured, "step", 0.5) as producer:
+        until_measured(measured, "step")
         began = time.monotonic()
-        producer.bytes_per_second = 400_000
+        producer.rate *= 10
         measured.until("shards are split", lambda: open_shards(measured, "step") >= 5, 120)
-        measured.until(
-            "nothing was refused for 20 s",
-            lambda: time.monotonic() - max(producer.refused_at, began) > 20 and measured.get("reshards"),
-            180,
-        )
-        took = max(producer.refused_at - began, 0)
-        refused = producer.refused - refused_before
-        print(f"step ×4: {took:.1f} s to the last refusal, {refused} records refused, {open_shards(measured, 'step')} shards")
+        measured.until("nothing was throttled for 20 s", lambda: producer.seconds_without_throttling(began) > 20, 180)
+    print(f"step ×10: {max(producer.throttled_at - began, 0):.1f} s to the last throttled put")
+    print(*(it["spec"]["reason"] for it in reshards(measured, "step")), sep="\n")
     assert not producer.failures, producer.failures[:3]
-    reshards = [it for it in measured.get("reshards")["items"] if it["spec"]["stream"] == "step"]
-    assert reshards and all(it["spec"]["reason"].startswith("WriteLoadHigh: 2 to") for it in reshards[:1])
+    assert reshards(measured, "step")[0]["spec"]["reason"].startswith("WriteLoadHigh: 1 to")
     assert "split into" in autoscaling(measured, "step")["lastDecision"]
-    events = measured.kubectl("get", "events", "--field-selector", "reason=Autoscaling")
-    assert "WriteLoadHigh:" in events
+    assert "WriteLoadHigh:" in measured.kubectl("get", "events", "--field-selector", "reason=Autoscaling")
+
+
+@pytest.mark.nightly
+def test_the_kcl_follows_a_step(measured: Installation, tmp_path: Path) -> None:
+    subprocess.run([ROOT / "tools/setup/packages.sh", "java"], check=True)
+    measured.stream("read", 1, replication={"factor": 3}, shardLimits=LIMITS, autoscaling={"minShards": 1, "maxShards": 32})
+    arrivals: dict[int, float] = {}
+
+    def note_arrivals() -> int:
+        now = time.monotonic()
+        arrivals.update(dict.fromkeys(set(consumer.numbers()) - arrivals.keys(), now))
+        return len(arrivals)
+
+    with Consumer(measured, "read", tmp_path) as consumer:
+        with producer_of(measured, "read", 0.5) as producer:
+            measured.until("the KCL reads", lambda: note_arrivals() > max(0, len(producer.acknowledged) - SHARD), 240)
+            until_measured(measured, "read")
+            began = time.monotonic()
+            producer.rate *= 10
+            measured.until("90 s have passed", lambda: note_arrivals() and time.monotonic() > began + 90, 120)
+        records = [it for it in producer.acknowledged.values() if it.at > began]
+        has_all = lambda: note_arrivals() and all(it.sequence_number in arrivals for it in records)  # noqa: E731
+        measured.until("the KCL has every record", has_all, 180)
+    delay = max(arrivals[it.sequence_number] - it.at for it in records)
+    print(f"step ×10: {producer.throttled_at - began:.1f} s to the last throttled put, the KCL at most {delay:.1f} s late")
+    print(*(it["spec"]["reason"] for it in reshards(measured, "read")), sep="\n")
+    assert open_shards(measured, "read") >= 5
+
+
+def test_a_full_pool_grows_for_a_window_and_an_invalid_window_is_reported(installation: Installation) -> None:
+    installation.apply(
+        "ShardPool", "growing", {"minReplicas": 1, "maxReplicas": 3, "shardsPerPod": 4, "storage": {"size": "1Gi"}}
+    )
+    installation.until("the pool is known", lambda: installation.get("shardpool", "growing").get("status"))
+    settings = {"minShards": 4, "maxShards": 16}
+    installation.stream("planned", 4, pool="growing", shardLimits=LIMITS, autoscaling=settings)
+    start = datetime.now(UTC) + timedelta(minutes=9)
+    sale = {"name": "sale", "minShards": 8, "start": f"{start:%FT%R}", "end": f"{start + timedelta(hours=1):%FT%R}"}
+    misspelt = {"name": "misspelt", "minShards": 12, "timeZone": "Europe/Berln", "start": "00:00", "end": "24:00"}
+
+    def patch(autoscaling: dict | None) -> None:
+        document = json.dumps({"spec": {"autoscaling": autoscaling}})
+        installation.kubectl("patch", "datastream", "planned", "--type=merge", "--patch", document)
+
+    patch({"schedule": [sale, misspelt]})
+    installation.until("it has the shards of the window", lambda: installation.has_shards("planned", 8), 120)
+    assert installation.get("statefulset", "growing-shards")["spec"]["replicas"] > 1
+    assert autoscaling(installation, "planned")["activeWindow"]["name"] == "sale"
+    assert "sale" in reshards(installation, "planned")[0]["spec"]["reason"]
+    valid = installation.condition("planned", "ScheduleValid")
+    assert valid["status"] == "False" and 'schedule[1]: timeZone "Europe/Berln"' in valid["message"], valid
+    print(installation.kubectl("describe", "datastream", "planned"))
+
+    patch(None)
+    installation.until("the status has no autoscaler", lambda: not autoscaling(installation, "planned"))
+    assert not installation.condition("planned", "ScheduleValid") and not installation.condition("planned", "ScalingLimited")
 
 
 @pytest.mark.nightly
@@ -168,21 +182,22 @@ def test_a_flash_is_answered_although_the_operator_dies_under_it(measured: Insta
     """Ten times the load at once; the operator is killed as soon as it has asked for the first change, and again later."""
     behavior = {"scaleDown": {"stabilizationWindowSeconds": 600}}
     measured.stream("flash", 2, shardLimits=LIMITS, autoscaling={"minShards": 2, "maxShards": 64, "behavior": behavior})
-    asked = lambda: [it for it in measured.get("reshards")["items"] if it["spec"]["stream"] == "flash"]  # noqa: E731
+    asked = lambda: reshards(measured, "flash")  # noqa: E731
     kill = ("delete", "pod", "--selector", "app.kubernetes.io/component=operator", "--grace-period=0", "--force")
-    with Producer(measured, "flash") as producer:
-        producer.bytes_per_second = 80_000
+    with producer_of(measured, "flash", 0.8) as producer:
         measured.until("its load is seen", lambda: float(autoscaling(measured, "flash").get("load") or 0) > 0.5, 120)
         assert not asked()
         began = time.monotonic()
-        producer.bytes_per_second = 800_000
+        producer.rate *= 10
         measured.until("a change is asked for", asked, 120)
         measured.kubectl(*kill)
         measured.until("shards are split", lambda: open_shards(measured, "flash") >= 6, 180)
         measured.kubectl(*kill)
-        measured.until("nothing was refused for 20 s", lambda: time.monotonic() - max(producer.refused_at, began) > 20, 240)
-        took = max(producer.refused_at - began, 0)
-        print(f"flash ×10, operator killed twice: {took:.1f} s to the last refusal, {open_shards(measured, 'flash')} shards")
+        measured.until("nothing was throttled for 20 s", lambda: producer.seconds_without_throttling(began) > 20, 240)
+        took = max(producer.throttled_at - began, 0)
+        print(
+            f"flash ×10, operator killed twice: {took:.1f} s to the last throttled put, {open_shards(measured, 'flash')} shards"
+        )
     assert not producer.failures, producer.failures[:3]
     is_done = lambda it: it.get("status", {}).get("phase") == "Done"  # noqa: E731
     measured.until("what was asked for is done", lambda: all(map(is_done, asked())), 120)
@@ -192,8 +207,7 @@ def test_a_flash_is_answered_although_the_operator_dies_under_it(measured: Insta
 
 def test_a_hot_key_is_named(measured: Installation) -> None:
     measured.stream("hot", 1, shardLimits=LIMITS, autoscaling={"minShards": 1, "maxShards": 16})
-    with Producer(measured, "hot", keys=["celebrity"]) as producer:
-        producer.bytes_per_second = 250_000
+    with producer_of(measured, "hot", 2.5, keys=lambda _: {"PartitionKey": "celebrity"}):
         hot = lambda: measured.condition("hot", "HotKey").get("status") == "True"  # noqa: E731
         measured.until("the key is named", hot, 180)
     told = measured.condition("hot", "HotKey")
@@ -207,8 +221,7 @@ def test_without_prometheus_the_pods_are_asked_and_it_is_said(measured: Installa
     try:
         status = lambda: measured.condition("blind", "MetricsAvailable").get("status")  # noqa: E731
         measured.until("it is said", lambda: status() == "False", 120)
-        with Producer(measured, "blind") as producer:
-            producer.bytes_per_second = 250_000
+        with producer_of(measured, "blind", 2.5):
             measured.until("shards are split all the same", lambda: open_shards(measured, "blind") >= 3, 180)
     finally:
         measured.kubectl("scale", "deployment/anabranch-prometheus", "--replicas=1")
@@ -285,8 +298,7 @@ def test_a_prometheus_behind_tls_and_a_password_is_asked(measured: Installation,
         measured.until("it is said that it wants to know who asks", lambda: asked("False", "401"), 120)
         measured.upgrade(*known)
         measured.until("it is asked", lambda: asked("True", ""), 120)
-        with Producer(measured, "guarded") as producer:
-            producer.bytes_per_second = 250_000
+        with producer_of(measured, "guarded", 2.5):
             measured.until("shards are split by what it says", lambda: open_shards(measured, "guarded") >= 3, 180)
         assert asked("True", ""), measured.condition("guarded", "MetricsAvailable")
     finally:
@@ -297,30 +309,28 @@ def test_a_prometheus_behind_tls_and_a_password_is_asked(measured: Installation,
 
 @pytest.mark.nightly
 def test_two_streams_on_a_full_pool_share_what_room_there_is_and_say_so(measured: Installation) -> None:
-    """Ten places; each stream wants four times what it has."""
+    """Ten places; each stream wants eight times what it has."""
     measured.apply("ShardPool", "narrow", {"replicas": 1, "shardsPerPod": 10, "storage": {"size": "1Gi"}})
     measured.until("the pool is known", lambda: measured.get("shardpool", "narrow").get("status"))
     names = ("one", "other")
     for name in names:
         measured.stream(name, 1, shardLimits=LIMITS, pool="narrow", autoscaling={"minShards": 1, "maxShards": 64})
-    with Producer(measured, "one") as one, Producer(measured, "other") as other:
-        one.bytes_per_second = other.bytes_per_second = 400_000
+    with producer_of(measured, "one", 8) as one, producer_of(measured, "other", 8) as other:
         limited = lambda name: measured.condition(name, "ScalingLimited").get("status") == "True"  # noqa: E731
         measured.until("both are said to be limited", lambda: all(limited(name) for name in names), 180)
     told = [measured.condition(name, "ScalingLimited")["message"] for name in names]
-    assert all("capacity for" in sentence for sentence in told), told
+    assert all("pods of the pool are full" in sentence for sentence in told), told
     on_narrow = lambda: [it for it in measured.get("shards")["items"] if it["spec"]["pool"] == "narrow"]  # noqa: E731
     measured.until("no shard waits for a place", lambda: all(it["spec"].get("replicas") for it in on_narrow()))
-    assert 2 < len(on_narrow()) <= 10
+    assert 2 < sum(open_shards(measured, name) for name in names) <= 10
     assert not one.failures and not other.failures
 
 
 @pytest.mark.nightly
 def test_a_provisioned_stream_is_left_alone(measured: Installation) -> None:
     measured.stream("owned", 1, shardLimits=LIMITS)
-    with Producer(measured, "owned") as producer:
-        producer.bytes_per_second = 250_000
-        measured.until("it refuses", lambda: producer.refused > 100, 120)
+    with producer_of(measured, "owned", 2.5) as producer:
+        measured.until("it throttles", lambda: producer.throttled > 100, 120)
     assert open_shards(measured, "owned") == 1
     assert autoscaling(measured, "owned") == {}
 
@@ -328,6 +338,6 @@ def test_a_provisioned_stream_is_left_alone(measured: Installation) -> None:
 @pytest.mark.nightly
 def test_without_load_shards_are_merged_back(measured: Installation) -> None:
     """The stream of the step, whose load ended when that story did: its last, so that it need not wait for it alone."""
-    measured.until("it is merged back", lambda: open_shards(measured, "step") == 2, 420)
-    merged = [it for it in measured.get("reshards")["items"] if it["spec"]["stream"] == "step"]
-    assert any(it["spec"]["trigger"] == "WriteLoadLow" and "to 2" in it["spec"]["reason"] for it in merged), merged
+    measured.until("it is merged back", lambda: open_shards(measured, "step") == 1, 420)
+    merged = reshards(measured, "step")
+    assert any(it["spec"]["trigger"] == "WriteLoadLow" and "to 1 " in it["spec"]["reason"] for it in merged), merged

@@ -70,7 +70,14 @@ public final class Consumer implements ShardRecordProcessor {
     public void leaseLost(LeaseLostInput input) {}
 
     @Override
-    public void shardEnded(ShardEndedInput input) {}
+    public void shardEnded(ShardEndedInput input) {
+        try {
+            input.checkpointer().checkpoint();
+        } catch (KinesisClientLibException | KinesisClientLibRetryableException failure) {
+            // The KCL calls again. It reads the children only after this checkpoint.
+            throw new IllegalStateException(failure);
+        }
+    }
 
     @Override
     public void shutdownRequested(ShutdownRequestedInput input) {}

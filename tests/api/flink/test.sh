@@ -6,4 +6,4 @@ setup=$(cd ../../../tools/setup && pwd)
 
 "$setup/packages.sh" java
 
-"$setup/with-server.sh" -- mvn --quiet --batch-mode --no-transfer-progress test "$@"
+"$setup/with-server.sh" --manifests "$PWD/streams.yaml" -- mvn --quiet --batch-mode --no-transfer-progress test "$@"

@@ -20,5 +20,6 @@ openssl x509 -req -in "$scratch/server.csr" -CA "$ANABRANCH_CA" -CAkey "$scratch
   -extfile <(echo "subjectAltName=DNS:localhost,IP:127.0.0.1") -out "$scratch/server.pem" 2>/dev/null
 
 export ANABRANCH_TLS_ENDPOINT=https://localhost:$tls
-"$setup/with-server.sh" --tls-listen "127.0.0.1:$tls" --tls-cert "$scratch/server.pem" --tls-key "$scratch/server.key" -- \
+"$setup/with-server.sh" --manifests "$PWD/streams.yaml" \
+  --tls-listen "127.0.0.1:$tls" --tls-cert "$scratch/server.pem" --tls-key "$scratch/server.key" -- \
   mvn --quiet --batch-mode --no-transfer-progress test "$@"

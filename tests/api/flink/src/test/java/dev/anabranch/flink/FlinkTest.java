@@ -30,7 +30,7 @@ import software.amazon.awssdk.services.kinesis.model.GetRecordsResponse;
 import software.amazon.awssdk.services.kinesis.model.PutRecordsRequestEntry;
 import software.amazon.awssdk.services.kinesis.model.ShardIteratorType;
 
-/** A job counts every record once, through a split of the stream and the death of the whole Flink cluster. */
+/** A job counts every record once, through a split in two, splits into many and the death of the whole Flink cluster. */
 class FlinkTest {
     private static final int KEYS = 20;
     private static final int ROUNDS = 90;
@@ -52,7 +52,7 @@ class FlinkTest {
     @ParameterizedTest(name = "{0}")
     @MethodSource("readers")
     void everyRecordIsCountedOnce(String kind, Map<String, String> reader) throws Exception {
-        String input = stream("flink-" + kind, 2);
+        String input = "flink-" + kind;
         String output = stream("flink-" + kind + "-totals", 1);
         Path checkpoints = Files.createDirectory(scratch.resolve("checkpoints"));
         Totals totals = new Totals(output);
@@ -69,7 +69,9 @@ class FlinkTest {
             eventually(cluster, "the totals of the records around the split", () -> totals.reach(50));
             eventually(cluster, "a checkpoint", () -> newest(checkpoints).isPresent());
             checkpoint = newest(checkpoints).get();
-            putRounds(input, 50, 70);
+            putRounds(input, 50, 60);
+            splitIntoMany(input);
+            putRounds(input, 60, 70);
             eventually(cluster, "totals that are newer than the checkpoint", () -> totals.reach(70));
         }
 
@@ -125,6 +127,23 @@ class FlinkTest {
         kinesis.createStream(request -> request.streamName(name).shardCount(shards));
         kinesis.waiter().waitUntilStreamExists(request -> request.streamName(name));
         return name;
+    }
+
+    /** Lets the autoscaler split the three shards of a stream of streams.yaml, and waits for the children. */
+    private void splitIntoMany(String stream) throws InterruptedException {
+        String arn = kinesis.describeStreamSummary(request -> request.streamName(stream)).streamDescriptionSummary().streamARN();
+        kinesis.updateAccountSettings(request -> request.minimumThroughputBillingCommitment(it -> it.status("ENABLED")));
+        kinesis.updateStreamMode(request -> request.streamARN(arn)
+                .streamModeDetails(details -> details.streamMode("ON_DEMAND"))
+                .warmThroughputMiBps(8));
+        Instant deadline = Instant.now().plus(PATIENCE);
+        while (kinesis.listShards(request -> request.streamName(stream)).shards().stream()
+                        .filter(shard -> "shardId-000000000001".equals(shard.parentShardId()))
+                        .count()
+                <= 2) {
+            assertTrue(Instant.now().isBefore(deadline), "the second shard has more than two children");
+            Thread.sleep(200);
+        }
     }
 
     private void putRounds(String stream, int from, int to) {

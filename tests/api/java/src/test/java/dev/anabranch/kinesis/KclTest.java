@@ -12,6 +12,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
@@ -25,7 +26,7 @@ import software.amazon.awssdk.services.kinesis.model.PutRecordsRequestEntry;
 import software.amazon.awssdk.services.kinesis.model.Shard;
 import software.amazon.awssdk.services.kinesis.model.ShardFilterType;
 
-/** KCL 3, polling and with enhanced fan-out, reads through a split and a merge. */
+/** KCL 3, polling and with enhanced fan-out, reads through splits and a merge. */
 class KclTest {
     private static final int KEYS = 40;
     private static final int ROUNDS = 90;
@@ -63,8 +64,32 @@ class KclTest {
                 // What came twice would come now.
                 Thread.sleep(2_000);
                 check(worker);
+                assertEquals(5, worker.begun.size(), "two shards, two of a split, one of a merge");
             }
             kinesis.deleteStream(request -> request.streamName(stream).enforceConsumerDeletion(true));
+        }
+    }
+
+    @ParameterizedTest(name = "{0}")
+    @MethodSource("retrievals")
+    void everyRecordComesOnceAndInOrderThroughASplitIntoSixteen(String kind, Function<String, Worker> start) throws Exception {
+        String stream = "wide-" + kind;
+        try (KinesisClient kinesis = Node.sync(); Worker worker = start.apply(stream)) {
+            putRounds(kinesis, stream, 0, ROUNDS / 3);
+            Eventually.holds("the parent is being read", PATIENCE, () -> worker.records.size() >= KEYS);
+            CompletableFuture<Void> split = CompletableFuture.runAsync(() -> Node.splitIntoSixteen(kinesis, stream));
+            int round = ROUNDS / 3;
+            for (; round < ROUNDS - 1 && !split.isDone(); round++) {
+                putRounds(kinesis, stream, round, round + 1);
+                Thread.sleep(100);
+            }
+            split.get();
+            putRounds(kinesis, stream, round, ROUNDS);
+
+            Eventually.holds("all records have come", PATIENCE, () -> worker.records.size() >= KEYS * ROUNDS);
+            Eventually.holds("all children are being read", PATIENCE, () -> worker.begun.size() == 17);
+            check(worker);
+            assertEquals(Set.of("shardId-000000000000"), worker.ended);
         }
     }
 
@@ -119,7 +144,6 @@ class KclTest {
         assertEquals(KEYS, byKey.size());
         List<Integer> rounds = IntStream.range(0, ROUNDS).boxed().toList();
         byKey.forEach((key, counters) -> assertEquals(rounds, counters, "the records of " + key));
-        assertEquals(5, worker.begun.size(), "two shards, two of a split, one of a merge");
         assertTrue(worker.begun.containsAll(worker.ended));
         assertEquals(Set.of(false), Set.copyOf(worker.records.stream().map(Worker.Seen::aggregated).toList()));
     }

@@ -14,7 +14,9 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import software.amazon.awssdk.services.kinesis.KinesisClient;
 import software.amazon.kinesis.producer.KinesisProducer;
 import software.amazon.kinesis.producer.KinesisProducerConfiguration;
@@ -54,8 +56,39 @@ class KplTest {
         }
     }
 
-    private static Map<String, UserRecordResult> put(String stream) throws Exception {
-        KinesisProducerConfiguration configuration = new KinesisProducerConfiguration()
+    /** The KPL aggregates for the parent until it learns of the children, and sends again what lands in the wrong one. */
+    @Test
+    @EnabledIfEnvironmentVariable(named = "ANABRANCH_NIGHTLY", matches = ".+")
+    void everyRecordArrivesOnceThroughASplitIntoSixteen() throws Exception {
+        String stream = "wide-kpl";
+        KinesisProducer producer = new KinesisProducer(configuration());
+        try (KinesisClient kinesis = Node.sync(); Worker worker = Worker.polling(stream)) {
+            Map<String, String> shards = new HashMap<>();
+            for (int round = 0; round < 4; round++) {
+                if (round == 2) {
+                    Node.splitIntoSixteen(kinesis, stream);
+                }
+                Map<String, Future<UserRecordResult>> puts = new HashMap<>();
+                for (int key = 0; key < 200; key++) {
+                    String data = key + " " + round;
+                    puts.put(data, producer.addUserRecord(stream, "key-" + key, ByteBuffer.wrap(data.getBytes(StandardCharsets.UTF_8))));
+                }
+                for (var put : puts.entrySet()) {
+                    shards.put(put.getKey(), put.getValue().get(60, TimeUnit.SECONDS).getShardId());
+                }
+            }
+            assertEquals(17, Set.copyOf(shards.values()).size());
+            Eventually.holds("all user records have come", PATIENCE, () -> worker.records.size() >= shards.size());
+            assertEquals(List.of(), worker.failures);
+            // The collector fails for a record that has come twice.
+            assertEquals(shards, worker.records.stream().collect(Collectors.toMap(Worker.Seen::data, Worker.Seen::shard)));
+        } finally {
+            producer.destroy();
+        }
+    }
+
+    private static KinesisProducerConfiguration configuration() {
+        return new KinesisProducerConfiguration()
                 .setRegion(Node.REGION.id())
                 .setCredentialsProvider(Node.CREDENTIALS)
                 .setMetricsCredentialsProvider(Node.CREDENTIALS)
@@ -71,7 +104,10 @@ class KplTest {
                 .setAggregationEnabled(true)
                 .setRecordMaxBufferedTime(200)
                 .setLogLevel("warning");
-        KinesisProducer producer = new KinesisProducer(configuration);
+    }
+
+    private static Map<String, UserRecordResult> put(String stream) throws Exception {
+        KinesisProducer producer = new KinesisProducer(configuration());
         try {
             List<Future<UserRecordResult>> puts = new ArrayList<>();
             for (int number = 0; number < RECORDS; number++) {

@@ -81,6 +81,18 @@ final class Node {
                 .equals("ACTIVE"));
     }
 
+    /** Lets the autoscaler split the only shard of a stream of streams.yaml into 16, and waits for the children. */
+    static void splitIntoSixteen(KinesisClient kinesis, String stream) {
+        kinesis.updateAccountSettings(request -> request.minimumThroughputBillingCommitment(it -> it.status("ENABLED")));
+        kinesis.updateStreamMode(request -> request.streamARN(arn(kinesis, stream))
+                .streamModeDetails(details -> details.streamMode("ON_DEMAND"))
+                .warmThroughputMiBps(8));
+        Eventually.holds("the first shard has 16 children", () -> 16 == kinesis
+                .listShards(request -> request.streamName(stream)).shards().stream()
+                .filter(shard -> "shardId-000000000000".equals(shard.parentShardId()))
+                .count());
+    }
+
     static String arn(KinesisClient kinesis, String stream) {
         return kinesis.describeStreamSummary(request -> request.streamName(stream))
                 .streamDescriptionSummary()

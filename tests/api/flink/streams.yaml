@@ -1,0 +1,10 @@
+# The server has no limits. These streams have a write limit, so that a warm throughput of 8 MiB/s needs 16 shards.
+apiVersion: anabranch.dev/v1alpha1
+kind: DataStream
+metadata: {name: flink-polling}
+spec: {shards: 2, shardLimits: {writeBytesPerSecond: 512Ki}}
+---
+apiVersion: anabranch.dev/v1alpha1
+kind: DataStream
+metadata: {name: flink-fan-out}
+spec: {shards: 2, shardLimits: {writeBytesPerSecond: 512Ki}}

@@ -214,7 +214,7 @@ pool:
   minReplicas: 1
   # Maximum number of pods.
   maxReplicas: 10
-  # Maximum number of shard replicas on a pod. More shards require more pods.
+  # Replicas of open shards for each pod. More open shards require more pods. Closed shards count only by their bytes.
   shardsPerPod: 100
   storage:
     # Size of each pod's volume. Use at least 1Gi. It can be increased later, but not decreased. PRODUCTION: see "Size a volume"

@@ -25,7 +25,8 @@ pub struct PodTemplate {
     /// CPU and memory of each pod.
     #[serde(default)]
     pub resources: PodResources,
-    /// Maximum number of shard replicas on a pod. More shards require more pods.
+    /// Replicas of open shards for each pod. More open shards require more pods. Closed shards count only by their bytes.
+    /// A pod can have more until replicas have moved, and during a reshard.
     #[serde(default = "PodTemplate::default_shards_per_pod")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 1000").message(refusal::SHARDS_PER_POD))]
     pub shards_per_pod: u32,

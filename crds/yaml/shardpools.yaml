@@ -118,7 +118,9 @@ spec:
                 type: object
               shardsPerPod:
                 default: 100
-                description: Maximum number of shard replicas on a pod. More shards require more pods.
+                description: |-
+                  Replicas of open shards for each pod. More open shards require more pods. Closed shards count only by their bytes.
+                  A pod can have more until replicas have moved, and during a reshard.
                 format: int64
                 minimum: 0.0
                 type: integer

@@ -74,7 +74,7 @@ spec:
             properties:
               autoscaling:
                 description: |-
-                  Automatic splits and merges that follow the traffic. Defaults to off with mode `Provisioned`, and to 4 to 200 shards
+                  Automatic splits and merges that follow the traffic. Defaults to off with mode `Provisioned`, and to 4 to 10,000 shards
                   with mode `OnDemand`. The annotation `anabranch.dev/autoscaling-paused: "true"` pauses it.
                 properties:
                   behavior:
@@ -427,7 +427,9 @@ spec:
                     type: object
                   shardsPerPod:
                     default: 100
-                    description: Maximum number of shard replicas on a pod. More shards require more pods.
+                    description: |-
+                      Replicas of open shards for each pod. More open shards require more pods. Closed shards count only by their bytes.
+                      A pod can have more until replicas have moved, and during a reshard.
                     format: int64
                     minimum: 0.0
                     type: integer

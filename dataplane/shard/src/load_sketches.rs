@@ -27,6 +27,18 @@ struct SampledSketch {
     sketch: LoadSketch,
     /// Start of the next sample. It rotates, so that every index of an append is sampled at some time.
     sample_offset: usize,
+    /// The number of sampled records without a key.
+    keyless: u128,
+}
+
+impl SampledSketch {
+    /// A key for a record without one. Any child can take such records, so their load is even over the range.
+    fn spread_key(&mut self, range: HashKeyRange) -> HashKey {
+        self.keyless += 1;
+        // With its bits reversed, a counter halves the gaps between its values again and again.
+        let offset = (range.span() >> 16) * (self.keyless.reverse_bits() >> 112);
+        HashKey::new(range.start().value() + offset)
+    }
 }
 
 impl ShardSketches {
@@ -53,6 +65,7 @@ impl ShardSketches {
                 Arc::new(Mutex::new(SampledSketch {
                     sketch,
                     sample_offset: 0,
+                    keyless: 0,
                 }))
             });
             Arc::clone(sampled)
@@ -62,9 +75,7 @@ impl ShardSketches {
         let first = sampled.sample_offset % stride;
         sampled.sample_offset = sampled.sample_offset.wrapping_add(1);
         for record in records.iter().skip(first).step_by(stride) {
-            let Some(key) = hash_key(record) else {
-                continue;
-            };
+            let key = hash_key(record).unwrap_or_else(|| sampled.spread_key(range));
             let bytes = (record.counted_len() as u64).max(self.bytes_min);
             #[allow(clippy::cast_precision_loss, reason = "a weight")]
             let weight = bytes as f64 * stride as f64;
@@ -133,6 +144,22 @@ mod tests {
         assert!((middle - 0.5).abs() < 0.07, "{middle}");
         sketches.remove_deleted(&HashSet::from([shard]));
         assert!(sketches.of(shard).is_none() && sketches.uids().is_empty());
+    }
+
+    #[test]
+    fn records_without_a_key_are_spread_evenly_and_make_no_other_key_hot() {
+        let sketches = ShardSketches::new(&ShardLimits::aws());
+        let shard = ShardUid::from_bits(1);
+        let mut records = vec![record("heartbeat", 1); 8];
+        for keyless in &mut records[1..] {
+            keyless.partition_key = None;
+        }
+        for _ in 0..64 {
+            sketches.offer(shard, HashKeyRange::ALL, &records, NOW);
+        }
+        let sketch = sketches.of(shard).expect("the shard had writes");
+        assert!(sketch.heavy_keys()[0].share_high < 0.2);
+        assert_eq!(sketch.cuts(4).len(), 3);
     }
 
     #[test]

@@ -139,6 +139,10 @@ impl Meter {
         self.load.read(read, &self.limits, now);
     }
 
+    pub(crate) fn read_throttled(&mut self, ordinal: u64, now: Timestamp) {
+        self.load.read_throttled(ordinal, now);
+    }
+
     fn awaited(&self, now: Timestamp) -> u64 {
         if self.postponed > 0 && now.saturating_since(self.postponed_at) <= RESEND_WITHIN {
             self.postponed

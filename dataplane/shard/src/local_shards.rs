@@ -177,6 +177,12 @@ impl ServedShards {
                     .metrics
                     .of(shard_ref.uid, shard_ref.stream, shard_ref.id);
                 counters.read_throttled.inc();
+                if let ReadFrom::Resume(Resume { ordinal, .. }) | ReadFrom::Ordinal(ordinal) = from
+                {
+                    let limits = self.throttles.limits_of(shard_ref.uid);
+                    let count = |meter: &mut Meter| meter.read_throttled(ordinal, now);
+                    self.meters.with(shard_ref, &limits, count);
+                }
                 return Err(ReadError::Throttled);
             }
         }

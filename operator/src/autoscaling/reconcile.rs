@@ -8,7 +8,7 @@ use std::time::Duration;
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog::autoscaler::{
     ConsumerLags, Observation, PersistSchedule, ScalingAction, ScalingTarget, StreamAutoscaler,
-    headroom,
+    headroom, opened_at,
 };
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_crds::DataStream;
@@ -157,7 +157,7 @@ impl Autoscaling {
             pods.extend(shard.replicas.iter().cloned());
             let measured = MeasuredShard {
                 uid: shard.uid,
-                opened_at: shard.opened_at.unwrap_or(shard.created),
+                opened_at: opened_at(shard, self.clock.now()),
                 pods,
             };
             Some((id, measured))

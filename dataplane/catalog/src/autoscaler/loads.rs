@@ -1,7 +1,9 @@
 //! Combines the shards of a stream with their readings.
 
+use anabranch_domain::Timestamp;
 use anabranch_domain::autoscale::{Headroom, Policy, Reading, ShardLoad, StreamLoads, WriteLimits};
 use anabranch_domain::catalog::{Shard, Snapshot, Stream, StreamStatus};
+use anabranch_domain::load_meter::RATE_WINDOW;
 use anabranch_domain::quota::{
     ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX, cap_shards,
 };
@@ -16,11 +18,22 @@ pub fn headroom(snapshot: &Snapshot, stream: &Stream, pool: Option<u32>) -> Head
     }
 }
 
+/// Since when a shard takes puts. A time in the future is that of a wrong clock, and must not hide the shard's readings.
+pub fn opened_at(shard: &Shard, now: Timestamp) -> Timestamp {
+    let opened_at = shard.opened_at.unwrap_or(shard.created);
+    if opened_at > now.plus(RATE_WINDOW) {
+        Timestamp::EPOCH
+    } else {
+        opened_at
+    }
+}
+
 /// The open shards of a stream, with their readings.
 pub(super) fn stream_loads(
     stream: &Stream,
     limits: WriteLimits,
     headroom: Headroom,
+    now: Timestamp,
     mut reading: impl FnMut(&Shard) -> Option<Reading>,
 ) -> StreamLoads {
     let open = stream.open_shards.iter().filter_map(|(range, id)| {
@@ -28,7 +41,7 @@ pub(super) fn stream_loads(
         Some(ShardLoad {
             id,
             range,
-            opened_at: shard.opened_at.unwrap_or(shard.created),
+            opened_at: opened_at(shard, now),
             reading: reading(shard),
         })
     });

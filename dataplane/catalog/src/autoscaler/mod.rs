@@ -18,7 +18,7 @@ mod stream_autoscaler;
 
 pub use anabranch_crds::data_stream::WindowStatus;
 pub use consumer_lags::ConsumerLags;
-pub use loads::headroom;
+pub use loads::{headroom, opened_at};
 pub use metrics::ScalingMetrics;
 pub use policy::ScalingSettings;
 pub use report::{DRY_RUN, ScalingReport};

@@ -103,7 +103,7 @@ impl StreamAutoscaler {
         reading: impl FnMut(&Shard) -> Option<Reading>,
         now: Timestamp,
     ) -> Observation {
-        let loads = stream_loads(target.stream, target.limits, target.headroom, reading);
+        let loads = stream_loads(target.stream, target.limits, target.headroom, now, reading);
         self.history.observe(&target.policy, &loads, now);
         Observation {
             shards_to_sketch: shards_to_sketch(&target.policy, &loads, &self.history, now),

@@ -431,3 +431,15 @@ fn the_old_report_of_a_former_leader_is_not_added_to_that_of_the_new_one() {
     let reading = Reading::of_replicas(replicas);
     assert_eq!(reading.map(|it| it.report().load), Some(0.5));
 }
+
+#[test]
+fn a_clock_that_jumps_merges_nothing_early_and_holds_up_no_split() {
+    let mut simulation = simulation(4);
+    simulation.run(MINUTE, &even(0.2));
+    simulation.now = simulation.now.plus(600 * MINUTE);
+    simulation.run(10 * MINUTE, &even(0.2));
+    assert_eq!(simulation.count(), 4);
+    simulation.now = START.plus(12 * MINUTE);
+    simulation.run(3 * EVERY, &even(8.0));
+    assert!(simulation.count() > 12);
+}

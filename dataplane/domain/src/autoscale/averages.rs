@@ -59,7 +59,7 @@ fn surge(before: f64, report: &LoadReport) -> f64 {
     if report.throttled <= 0.0 {
         return 0.0;
     }
-    if report.peak <= 1.0 || report.peak_age_secs > window {
+    if report.is_held_back() || report.peak <= 1.0 || report.peak_age_secs > window {
         return report.load;
     }
     let before = before.min(report.load);

@@ -9,6 +9,7 @@ use super::loads::{ShardLoad, StreamLoads, count};
 use super::persisted::{CountChange, DailyPeak, PastMerge};
 use super::policy::Policy;
 use super::shard_history::ShardHistory;
+use crate::load_meter::RATE_WINDOW;
 use crate::{HashKey, ShardId, Timestamp};
 
 /// Maximum number of stored merges and count changes.
@@ -51,6 +52,16 @@ pub(super) struct Boundary {
 impl History {
     /// Records the loads at `now`. Repeating a call changes nothing.
     pub fn observe(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
+        // After the clock went back, the recorded times would hold up splits and merges until they come again.
+        if self
+            .observed_at
+            .is_some_and(|at| at > now.plus(RATE_WINDOW))
+        {
+            *self = Self {
+                peaks: std::mem::take(&mut self.peaks),
+                ..Self::default()
+            };
+        }
         if !loads.is_resharding {
             self.observe_shards(loads, now);
         }

@@ -138,6 +138,19 @@ fn a_lower_maximum_merges_evenly_and_no_further() {
 }
 
 #[test]
+fn boundaries_that_have_moved_at_the_maximum_return_when_the_load_has_gone() {
+    let mut simulation = Simulation::new(policy(4, 4), 4);
+    let first_quarter = |range: HashKeyRange| {
+        let is_inside = range.end().value() <= u128::MAX / 4;
+        8.0 * share(range) * f64::from(is_inside)
+    };
+    simulation.run(40 * MINUTE, &first_quarter);
+    assert!(widest(&simulation) > 0.7 && simulation.resharded == 1);
+    simulation.run(20 * MINUTE, &even(0.1));
+    assert!(widest(&simulation) < 0.26 && simulation.resharded == 2);
+}
+
+#[test]
 fn no_boundary_moves_if_merges_are_disabled() {
     let mut simulation = Simulation::new(policy(4, 4), 4);
     simulation.policy.scale_down.select = SelectPolicy::Disabled;

@@ -26,6 +26,9 @@ pub(super) fn merge(inputs: Inputs<'_>, plan: &mut Plan) {
         plan.merges = down_to_maximum(inputs, allowed.min(open - maximum));
         return;
     }
+    if open == inputs.policy.floor() {
+        return plan.moves.extend(restored_reserve(inputs));
+    }
     let Some(due) = due_at(inputs, inputs.now) else {
         return;
     };
@@ -53,6 +56,21 @@ pub(super) fn merge(inputs: Inputs<'_>, plan: &mut Plan) {
     }
     merges.retain(|merge| !merge.at.is_empty());
     plan.merges = merges;
+}
+
+/// Boundaries that have moved to a load return to their even places when it has gone.
+fn restored_reserve(inputs: Inputs<'_>) -> Option<Move> {
+    let width_max = reserve::width_max(inputs);
+    let is_uneven = inputs
+        .loads
+        .shards
+        .iter()
+        .any(|it| width(it.range) > width_max);
+    if !is_uneven || lagging_consumer(inputs).is_some() {
+        return None;
+    }
+    let usage = |shard: &ShardLoad| usage(inputs, shard, inputs.now, 1);
+    reserve::even_shards(inputs, inputs.policy.floor(), usage)
 }
 
 fn lagging_consumer(inputs: Inputs<'_>) -> Option<Hold> {

@@ -13,6 +13,8 @@ use crate::{HashKeyRange, Timestamp};
 const START: Duration = Duration::from_secs(2);
 /// The longest time that new shards get for the records that producers have held back.
 const BACKLOG_TIME_MAX: Duration = Duration::from_secs(45);
+/// The load of each child that is assumed if producers have hidden the load of the parent.
+const HELD_BACK_LOAD: f64 = 0.6;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ShardHistory {
@@ -31,8 +33,8 @@ pub(super) struct ShardHistory {
     inherited_peak: (f64, Timestamp),
     /// Traffic before this time is not the shard's own load.
     settles_at: Timestamp,
-    /// Throttled records that producers still retry, in seconds of the limit.
-    backlog: f64,
+    /// For how long producers have been retrying throttled records.
+    retried_for: Duration,
     /// The time without a gap in the readings: its start and its end.
     known: Option<(Timestamp, Timestamp)>,
     means: WindowMax,
@@ -86,7 +88,7 @@ impl ShardHistory {
             slow_reader_since: None,
             parent_read_capacity: None,
             settles_at: shard.opened_at.plus(START),
-            backlog: 0.0,
+            retried_for: Duration::ZERO,
             known: None,
             means: WindowMax::default(),
             peaks: WindowMax::default(),
@@ -115,16 +117,22 @@ impl ShardHistory {
         self.reads = WindowMax::sum(parents.iter().map(|it| &it.reads));
     }
 
-    /// How long `children` shards need for the backlog, which has grown since the last reading.
+    /// How long `children` shards need for the records that producers have kept for retries.
     fn backlog_time(&self, children: u32) -> Duration {
-        let load = self.report().load;
-        let spare = f64::from(children) - load;
-        if self.backlog <= 0.0 || spare <= 0.0 {
+        let (report, children) = (self.report(), f64::from(children));
+        let mut load = self
+            .averages
+            .demand()
+            .max(self.bursts.map_or(0.0, |it| it.peak));
+        if report.is_held_back() {
+            load = load.max(HELD_BACK_LOAD * children);
+        }
+        if !report.has_retries() || !(1.0..children).contains(&load) {
             return Duration::ZERO;
         }
-        let backlog = self.backlog + (load - 1.0).max(0.0) * RATE_WINDOW.as_secs_f64();
-        // The backlog is not spread evenly over the children.
-        let secs = 1.5 * backlog / spare;
+        // The backlog has grown during the reshard, and it is not spread evenly over the children.
+        let backlog = 1.5 * (load - 1.0) * (self.retried_for + RATE_WINDOW).as_secs_f64();
+        let secs = backlog / (children - load);
         Duration::from_secs_f64(secs.min(BACKLOG_TIME_MAX.as_secs_f64()))
     }
 
@@ -136,8 +144,7 @@ impl ShardHistory {
         now: Timestamp,
     ) -> Option<Duration> {
         let (at, report) = (reading.at(), reading.report());
-        // A reading far ahead has the time of a clock that was wrong.
-        let before = self.reading.filter(|it| it.at() <= now.plus(PEAK_WINDOW));
+        let before = self.reading;
         if before.is_some_and(|before| at <= before.at()) {
             return None;
         }
@@ -148,23 +155,25 @@ impl ShardHistory {
             self.averages = Averages::of(report);
         }
         self.reading = Some(reading);
-        let is_continued = |(_, end): &(Timestamp, Timestamp)| {
-            at <= end.plus(PEAK_WINDOW) && *end <= now.plus(PEAK_WINDOW)
-        };
+        let is_continued = |(_, end): &(Timestamp, Timestamp)| at <= end.plus(PEAK_WINDOW);
         let since = self.known.filter(is_continued).map_or(at, |(it, _)| it);
         self.known = Some((since, at));
         let oldest = at.minus(policy.loads_kept());
         self.peaks.add(self.peak_at(at), at, oldest);
         self.reads.add(report.read, at, oldest);
         self.means.add(self.averages.fast, at, oldest);
-        self.observe_backlog(report, passed);
+        self.retried_for = if report.has_retries() {
+            self.retried_for + passed
+        } else {
+            Duration::ZERO
+        };
         self.observe_bursts(report, at);
         let averages = self.averages;
         let is_over = averages.demand() > policy.split_above_fast()
             && averages.fast > policy.target
             || averages.slow > policy.split_above_slow();
         self.over_since = (is_over && self.is_settled(at)).then(|| self.over_since.unwrap_or(now));
-        let is_slow = report.reader_pace < 1.0;
+        let is_slow = self.read_capacity().is_some();
         self.slow_reader_since = is_slow.then(|| self.slow_reader_since.unwrap_or(now));
         Some(passed)
     }
@@ -179,16 +188,6 @@ impl ShardHistory {
     /// Whether a reading at `at` shows the shard's own load.
     pub(super) fn is_settled(&self, at: Timestamp) -> bool {
         at >= self.settles_at.plus(RATE_WINDOW)
-    }
-
-    fn observe_backlog(&mut self, report: &LoadReport, passed: Duration) {
-        let has_retries = report.accepted + report.throttled > 1.01 * report.load;
-        let growth = (report.load - report.accepted) * passed.min(PEAK_WINDOW).as_secs_f64();
-        self.backlog = if has_retries {
-            (self.backlog + growth).max(0.0)
-        } else {
-            0.0
-        };
     }
 
     fn observe_bursts(&mut self, report: &LoadReport, at: Timestamp) {
@@ -214,7 +213,8 @@ impl ShardHistory {
     /// The write load that the shard's slowest consumer keeps up with. `None` unless one is falling behind.
     pub(super) fn read_capacity(&self) -> Option<f64> {
         let pace = self.report().reader_pace;
-        (pace < 1.0).then_some(pace * self.averages.slow)
+        // A consumer that is slow in old records gains nothing from a split of an idle shard.
+        (pace < 1.0 && self.report().peak > 0.0).then_some(pace * self.averages.slow)
     }
 
     /// Whether there are readings from `start` on, without a gap.

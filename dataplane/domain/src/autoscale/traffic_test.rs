@@ -201,6 +201,35 @@ fn retries_at_most_double_the_shards() {
 }
 
 #[test]
+fn a_producer_that_holds_records_back_gets_its_shards_in_few_reshards() {
+    // Records per tick, and the most that the producer sends at once.
+    for (records, window, reshards_max) in [
+        (5, 20, 1),
+        (8, 20, 1),
+        (12, 20, 1),
+        (16, 20, 1),
+        (12, 200, 1),
+        (40, 60, 3),
+    ] {
+        for start in (320..370).step_by(7) {
+            let (mut stream, mut waiting) = (Stream::new(Policy::new(1, 1_000), 1), Vec::new());
+            for tick in 0..2_000 {
+                waiting.extend(stream.new_keys(if tick < start { 1 } else { records }));
+                let later = waiting.split_off(window.min(waiting.len()));
+                waiting = stream.put(waiting, 1);
+                waiting.extend(later);
+            }
+            // Without retries, it gets at least a shard for two records per tick.
+            let (shards, reshards) = (stream.count(), stream.simulation.resharded);
+            assert!(
+                waiting.is_empty() && u64::from(shards) <= records + 1 && reshards <= reshards_max,
+                "{records} {window} {start}: {shards} {reshards}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_step_takes_one_reshard_wherever_it_starts_between_two_readings() {
     for start in 600..650 {
         let mut stream = Stream::new(Policy::new(1, 100), 2);

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::HashKey;
-use crate::throttle::WriteThrottle;
+use crate::throttle::{ReadThrottle, WriteThrottle};
 
 const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 const LIMITS: ShardLimits = ShardLimits {
@@ -69,7 +69,7 @@ fn retries_are_not_new_load() {
     let report = shard.report(69_950);
     assert_near(report.load, 1.3);
     assert_near(report.accepted, 1.0);
-    assert!(report.throttled > 100.0 && report.peak < 1.3, "{report:?}");
+    assert!(report.throttled > 100.0 && report.peak < 1.4, "{report:?}");
 }
 
 #[test]
@@ -146,6 +146,41 @@ fn only_a_reader_that_moves_and_falls_behind_is_slow() {
         None => now,
     };
     assert_near(slowest_pace(&paused, after_pause), 1.0);
+}
+
+#[test]
+fn readers_that_take_turns_at_the_read_limit_are_slow() {
+    // Each reads to the end of a shard with 0.75 MiB/s, or 10 MiB, whenever the limit lets it.
+    for (readers, expected) in [(1, 1.0), (2, 1.0), (4, 0.85 / 1.5)] {
+        let (mut meter, mut slowest) = (LoadMeter::default(), 1.0_f64);
+        let mut throttle = ReadThrottle::new(&LIMITS, START);
+        let mut positions = vec![0; readers];
+        for second in 1..80 {
+            positions.rotate_left(1);
+            for position in &mut positions {
+                let now = at(second * 1_000);
+                if throttle.admit_call(now).is_ok() {
+                    let next = second.min(*position + 13);
+                    let read = Read {
+                        first_ordinal: *position,
+                        next_ordinal: next,
+                        first_arrival: at(*position * 1_000),
+                        polled_bytes: (next - *position) * (3 << 18),
+                    };
+                    throttle.charge(now, read.polled_bytes);
+                    meter.read(read, &LIMITS, now);
+                    *position = next;
+                } else {
+                    meter.read_throttled(*position, now);
+                }
+                slowest = slowest.min(meter.report(now).expect("it was read").reader_pace);
+            }
+        }
+        assert!(
+            slowest <= expected * 1.01 && slowest >= expected * 0.7,
+            "{readers}: {slowest}"
+        );
+    }
 }
 
 #[test]

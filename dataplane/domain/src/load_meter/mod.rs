@@ -42,14 +42,15 @@ pub struct LoadReport {
     /// Throttled records, including retries.
     pub throttled: f64,
     /// The smallest limit that would have throttled no new record within [`PEAK_WINDOW`]. A shard takes one second's
-    /// worth at once, so a batch of twice that is a peak of 2.
+    /// worth at once, so a batch of twice that is a peak of 2. While producers hold records back, it is the rate at
+    /// which they sent until they were throttled.
     pub peak: f64,
     /// Seconds since the load was last near `peak`.
     pub peak_age_secs: f64,
     /// Bytes that `GetRecords` returned in about the last 30 s, as a fraction of the read limit.
     pub read: f64,
     /// How many seconds of the shard the slowest reader reads in a second. 1 unless a reader is falling behind. A reader
-    /// that has stopped does not count.
+    /// that has stopped does not count. If the read limit is too low for all readers, it is the pace that each can have.
     pub reader_pace: f64,
 }
 
@@ -64,6 +65,15 @@ impl LoadReport {
         read: 0.0,
         reader_pace: 1.0,
     };
+
+    pub fn has_retries(&self) -> bool {
+        self.accepted + self.throttled > 1.05 * self.load && self.throttled > 0.0
+    }
+
+    /// Whether producers seem to send new records only as their retries succeed. `load` is then a lower bound.
+    pub fn is_held_back(&self) -> bool {
+        self.has_retries() && self.load < 1.5 * self.accepted
+    }
 
     /// Whether all values are numbers that a meter can report.
     pub fn is_plausible(&self) -> bool {
@@ -114,6 +124,12 @@ impl LoadMeter {
         self.advance(now);
         let cost = fraction(read.polled_bytes, limits.read_bytes_per_sec);
         self.readers.add(read, cost, now);
+    }
+
+    /// Counts a `GetRecords` from `ordinal` on that the read limit throttled.
+    pub fn read_throttled(&mut self, ordinal: u64, now: Timestamp) {
+        self.advance(now);
+        self.readers.add_throttled(ordinal, now);
     }
 
     /// `None` if the shard had no traffic within [`PEAK_WINDOW`]. The meter can then be dropped.

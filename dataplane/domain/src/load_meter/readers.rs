@@ -21,6 +21,10 @@ const MARKS: usize = 4;
 const LAG_MIN: Duration = Duration::from_secs(12);
 /// Between two marks, a slower reader is stuck and a faster one keeps up.
 const PACES: std::ops::Range<f64> = 0.01..0.98;
+/// A reader competes for the read limit if it has called within this time.
+const ACTIVE_WITHIN: Duration = Duration::from_secs(10);
+/// Readers can use this fraction of the read limit together. A large read leaves some of it unused.
+const USABLE: f64 = 0.85;
 
 /// A read that returned records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +41,7 @@ pub struct Read {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readers {
-    /// The one that has read last is at the end.
+    /// The one that has called last is at the end.
     readers: Vec<Reader>,
     /// The read load, and its time.
     load: Option<(f64, Timestamp)>,
@@ -46,6 +50,11 @@ pub(super) struct Readers {
 #[derive(Clone, Debug, Default)]
 struct Reader {
     next_ordinal: u64,
+    /// What its reads have cost so far, in seconds of the read limit.
+    cost: f64,
+    called_at: Timestamp,
+    /// Whether its last call was throttled.
+    is_waiting: bool,
     marks: VecDeque<Mark>,
 }
 
@@ -54,17 +63,16 @@ struct Reader {
 struct Mark {
     at: Timestamp,
     arrival: Timestamp,
+    /// The cost of its earlier reads.
+    cost: f64,
 }
 
 impl Readers {
     /// `cost` is in seconds of the read limit.
     pub(super) fn add(&mut self, read: Read, cost: f64, now: Timestamp) {
         self.load = Some((self.load(now) + cost / LOAD_SECS, now));
-        let continues = |reader: &Reader| reader.next_ordinal == read.first_ordinal;
-        let mut reader = match self.readers.iter().position(continues) {
-            Some(index) => self.readers.remove(index),
-            None => Reader::default(),
-        };
+        let reader = self.calling_at(read.first_ordinal, now);
+        reader.is_waiting = false;
         reader.next_ordinal = read.next_ordinal;
         let is_recent = |mark: &Mark| now.saturating_since(mark.at) < MARK_INTERVAL;
         if !reader.marks.back().is_some_and(is_recent) {
@@ -74,14 +82,34 @@ impl Readers {
             reader.marks.push_back(Mark {
                 at: now,
                 arrival: read.first_arrival,
+                cost: reader.cost,
             });
         }
+        reader.cost += cost;
+    }
+
+    pub(super) fn add_throttled(&mut self, ordinal: u64, now: Timestamp) {
+        self.calling_at(ordinal, now).is_waiting = true;
+    }
+
+    /// The reader whose last read ended before `ordinal`, or a new one. Of several, the one that has waited longest.
+    fn calling_at(&mut self, ordinal: u64, now: Timestamp) -> &mut Reader {
+        let mut reader = match self
+            .readers
+            .iter()
+            .position(|it| it.next_ordinal == ordinal)
+        {
+            Some(index) => self.readers.remove(index),
+            None => Reader::default(),
+        };
+        (reader.next_ordinal, reader.called_at) = (ordinal, now);
         if self.readers.len() == READERS_MAX {
             // Single reads must not push out a slow reader, which comes rarely.
-            let single = self.readers.iter().position(|it| it.marks.len() == 1);
+            let single = self.readers.iter().position(|it| it.marks.len() <= 1);
             self.readers.remove(single.unwrap_or(0));
         }
         self.readers.push(reader);
+        self.readers.last_mut().expect("it was just added")
     }
 
     pub(super) fn load(&self, now: Timestamp) -> f64 {
@@ -92,11 +120,37 @@ impl Readers {
 
     pub(super) fn slowest_pace(&self, now: Timestamp) -> f64 {
         let paces = self.readers.iter().filter_map(|it| it.slow_pace(now));
-        paces.fold(1.0, f64::min)
+        paces.fold(self.pace_within_limit(now), f64::min)
+    }
+
+    /// Readers that compete for the read limit take turns: one catches up completely, while the others read nothing. So
+    /// none of them has a slow pace, and only the sum of their needs shows that they cannot all keep up.
+    fn pace_within_limit(&self, now: Timestamp) -> f64 {
+        let is_active = |it: &&Reader| now.saturating_since(it.called_at) <= ACTIVE_WITHIN;
+        let active = self.readers.iter().filter(is_active);
+        if !active.clone().any(|it| it.is_waiting) {
+            return 1.0;
+        }
+        // One that has hardly had a turn needs as much as the others.
+        let least = active
+            .clone()
+            .filter_map(Reader::need)
+            .filter(|it| *it > 0.0)
+            .reduce(f64::min);
+        let needs = active.filter_map(|it| it.need().or(least.filter(|_| it.is_waiting)));
+        let need: f64 = needs.sum();
+        if need > USABLE { USABLE / need } else { 1.0 }
     }
 }
 
 impl Reader {
+    /// The fraction of the read limit that the reader needs to keep up.
+    fn need(&self) -> Option<f64> {
+        let (first, last) = (self.marks.front()?, self.marks.back()?);
+        let read = last.arrival.saturating_since(first.arrival);
+        (read >= MARK_INTERVAL).then(|| (last.cost - first.cost) / read.as_secs_f64())
+    }
+
     /// The pace of a reader that is falling behind.
     fn slow_pace(&self, now: Timestamp) -> Option<f64> {
         let (first, last) = (self.marks.front()?, self.marks.back()?);

@@ -15,6 +15,8 @@ const BURST_MAX: Duration = Duration::from_secs(8);
 const PEAK_PERIOD: Duration = Duration::from_secs(5);
 /// A later peak of this fraction of the highest gives the report its age.
 const NEAR: f64 = 0.9;
+/// The rate of a burst is taken over at least this many seconds, so that of a single batch is less than twice its peak.
+const RATE_SECS_MIN: f64 = 0.55;
 
 /// What records take of each write limit, in seconds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,6 +59,8 @@ struct Slot {
 #[derive(Clone, Copy, Debug)]
 struct Peak {
     load: f64,
+    /// The rate of the burst if it was throttled. At least `load`.
+    rate: f64,
     at: Timestamp,
 }
 
@@ -91,8 +95,12 @@ impl Writes {
             let period = |peak: &Peak| peak.at.as_secs() / PEAK_PERIOD.as_secs();
             match self.peaks.back_mut() {
                 Some(last) if period(last) != period(&peak) => self.peaks.push_back(peak),
-                Some(last) if last.load <= peak.load => *last = peak,
-                Some(_) => {}
+                Some(last) => {
+                    if peak.load >= last.load || peak.rate > last.rate {
+                        last.at = peak.at;
+                    }
+                    (last.load, last.rate) = (last.load.max(peak.load), last.rate.max(peak.rate));
+                }
                 None => self.peaks.push_back(peak),
             }
         }
@@ -116,13 +124,19 @@ impl Writes {
     /// worth.
     fn newest_peak(&self) -> Option<Peak> {
         let at = self.slots.back()?.last_at;
-        let (mut sum, mut load) = (Cost::default(), 0.0_f64);
+        let (mut sum, mut load, mut rate) = (Cost::default(), 0.0_f64, 0.0_f64);
         for slot in self.slots.iter().rev() {
             sum += slot.burst;
             let secs = at.saturating_since(slot.first_at).as_secs_f64();
-            load = load.max(sum.highest() / (1.0 + secs));
+            let needed = sum.highest() / (1.0 + secs);
+            load = load.max(needed);
+            rate = rate.max(if needed > 1.0 {
+                sum.highest() / secs.max(RATE_SECS_MIN)
+            } else {
+                needed
+            });
         }
-        Some(Peak { load, at })
+        Some(Peak { load, rate, at })
     }
 
     pub(super) fn report(&self, now: Timestamp) -> LoadReport {
@@ -134,18 +148,28 @@ impl Writes {
             }
             sum.highest() / RATE_WINDOW.as_secs_f64()
         };
-        let peaks = self.peaks.iter().copied().chain(self.newest_peak());
-        let peaks = peaks.filter(|peak| now.saturating_since(peak.at) <= PEAK_WINDOW);
-        let peak = peaks.clone().map(|it| it.load).fold(0.0, f64::max);
-        let near = peaks.filter(|it| it.load >= NEAR * peak).map(|it| it.at);
-        let age = near.max().map(|at| now.saturating_since(at));
-        LoadReport {
+        let rates = LoadReport {
             load: rate(|slot| slot.new),
             accepted: rate(|slot| slot.accepted),
             throttled: rate(|slot| slot.throttled),
+            ..LoadReport::IDLE
+        };
+        let height = |peak: &Peak| {
+            if rates.is_held_back() {
+                peak.rate
+            } else {
+                peak.load
+            }
+        };
+        let peaks = self.peaks.iter().copied().chain(self.newest_peak());
+        let peaks = peaks.filter(|peak| now.saturating_since(peak.at) <= PEAK_WINDOW);
+        let peak = peaks.clone().map(|it| height(&it)).fold(0.0, f64::max);
+        let near = peaks.filter(|it| height(it) >= NEAR * peak).map(|it| it.at);
+        let age = near.max().map(|at| now.saturating_since(at));
+        LoadReport {
             peak,
             peak_age_secs: age.unwrap_or_default().as_secs_f64(),
-            ..LoadReport::IDLE
+            ..rates
         }
     }
 }

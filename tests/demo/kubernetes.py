@@ -27,7 +27,6 @@ STREAM = "clicks"
 #: Records a second. A shard accepts 1,000.
 LOW, HIGH = 300, 3_000
 RECORD_BYTES = 100
-LINE_SECONDS = 5
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 BEGAN = time.monotonic()
 
@@ -41,7 +40,11 @@ def say(text: str, style: str = "0") -> None:
     out = sys.__stdout__
     minutes, seconds = divmod(int(time.monotonic() - BEGAN), 60)
     width = shutil.get_terminal_size((130, 30)).columns - 8
-    lines = [part for line in text.splitlines() for part in textwrap.wrap(line, width, subsequent_indent="      ")]
+    lines = [
+        part
+        for line in text.splitlines()
+        for part in textwrap.wrap(line, width, subsequent_indent="      ", break_on_hyphens=False)
+    ]
     text = "\n       ".join(lines)
     if out.isatty() and "NO_COLOR" not in os.environ:
         text = f"\033[{style}m{text}\033[0m"
@@ -62,6 +65,7 @@ class Watch:
         self.reshards: list[str] = []
         self.shards = 1
         self.is_active = True
+        self.line_seconds = 5
         self._printed = (time.monotonic(), 0, 0)
 
     def until(self, what: str, is_true: Callable[[], object], seconds: float = 180) -> None:
@@ -74,6 +78,10 @@ class Watch:
             if time.monotonic() > deadline:
                 raise DemoError(f"not within {seconds} s: {what}")
             time.sleep(1)
+
+    def wait(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        self.until(f"{seconds} s have passed", lambda: time.monotonic() > end)
 
     def _print_reshards(self) -> None:
         objects = self.installation.get("datastreams,reshards")["items"]
@@ -88,7 +96,7 @@ class Watch:
     def _print_load(self) -> None:
         now, written, throttled = time.monotonic(), len(self.producer.acknowledged), self.producer.throttled
         at, written_before, throttled_before = self._printed
-        if now - at < LINE_SECONDS:
+        if now - at < self.line_seconds:
             return
         self._printed = (now, written, throttled)
         rate = (written - written_before) / (now - at)
@@ -117,6 +125,7 @@ def warm_up(watch: Watch) -> None:
         return float(load) > 0 and watch.installation.condition(STREAM, "MetricsAvailable").get("status") == "True"
 
     watch.until("the autoscaler reads the load from Prometheus", is_measured)
+    watch.wait(10)
 
 
 def raise_load(watch: Watch) -> None:
@@ -148,10 +157,11 @@ def delete_leader(watch: Watch) -> None:
 
 
 def lower_load(watch: Watch) -> None:
-    step(f"Lowering the load to {LOW} records a second. Shards are merged after a minute of low load")
-    producer, most = watch.producer, watch.shards
+    step(f"Lowering the load to {LOW} records a second. Shards are merged when their peaks have been low for a minute")
+    producer = watch.producer
     producer.rate = LOW
-    watch.until("shards are merged", lambda: watch.shards < most and watch.is_active, 300)
+    watch.line_seconds = 15
+    watch.until("shards are merged", lambda: watch.shards <= 2 and watch.is_active, 300)
     producer.rate = 0
     time.sleep(1)
     watch.until("every record is acknowledged", lambda: len(producer.acknowledged) == producer.offered)
@@ -204,7 +214,7 @@ def main() -> int:
     try:
         step("Starting a Kubernetes cluster of three nodes on this machine. Ctrl-C removes it")
         cluster = Cluster.made()
-        say(f"  To look around: {cluster.kubectl.program} --kubeconfig {cluster.kubectl.kubeconfig} -n anabranch get all")
+        say(f"  The kubeconfig is {cluster.kubectl.kubeconfig}, and the namespace anabranch")
         run(cluster)
     except KeyboardInterrupt:
         return 130

@@ -33,10 +33,12 @@ async fn report(cluster: &Cluster, pod: usize, shard: &Shard) -> Option<LoadRepo
 fn series(cluster: &Cluster, pod: usize, prefix: &str) -> Vec<(Vec<String>, f64)> {
     let families = cluster.registries[pod].gather();
     let families = families.iter().filter(|it| it.name().starts_with(prefix));
-    let series = families.flat_map(|it| it.get_metric()).map(|series| {
-        let labels = series.get_label().iter().map(|it| it.value().to_owned());
-        (labels.collect(), series.get_gauge().get_value())
-    });
+    let series = families
+        .flat_map(prometheus::proto::MetricFamily::get_metric)
+        .map(|series| {
+            let labels = series.get_label().iter().map(|it| it.value().to_owned());
+            (labels.collect(), series.get_gauge().get_value())
+        });
     series.collect()
 }
 

@@ -60,10 +60,10 @@ pub(crate) fn rebuild(
         let mut batch = WriteBatch::default();
         match source {
             Source::Frame(frame) => {
-                add_operations(&mut batch, &database, frame, segments, &[Family::Log])?
+                add_operations(&mut batch, &database, frame, segments, &[Family::Log])?;
             }
             Source::Kept { key, stored, .. } => {
-                batch.put_cf(database.family(Family::Log), key, stored)
+                batch.put_cf(database.family(Family::Log), key, stored);
             }
         }
         unflushed_bytes += batch.size_in_bytes() as u64;

@@ -120,13 +120,12 @@ impl Observer {
         now: Timestamp,
     ) -> Sources {
         let names: HashSet<_> = shards.into_iter().flat_map(|it| &it.pods).collect();
-        let pods = self.pods.iter().filter(|(pod, _)| names.contains(pod));
+        let mut pods = self.pods.iter().filter(|(pod, _)| names.contains(pod));
         Sources {
             has_prometheus: self.prometheus.is_some(),
             prometheus_failure: self.prometheus_failure(pods.clone(), now),
             pod_without_reports: pods
-                .filter_map(|(pod, load)| Some((pod.clone(), load.no_reports()?)))
-                .next(),
+                .find_map(|(pod, load)| Some((pod.clone(), load.no_reports()?))),
         }
     }
 
@@ -213,7 +212,7 @@ impl Observer {
         let failure = self.prometheus_failure(self.pods.iter(), now);
         match (&failure, self.is_failing) {
             (Some(failure), false) => {
-                warn!(failure, "metrics missing in Prometheus, asking the pods")
+                warn!(failure, "metrics missing in Prometheus, asking the pods");
             }
             (None, true) => info!("no more failures of Prometheus"),
             _ => {}

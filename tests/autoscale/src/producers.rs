@@ -89,10 +89,10 @@ impl Producers {
         random: &mut fastrand::Rng,
     ) -> Taken {
         let all = anabranch_domain::HashKeyRange::ALL;
-        let shares = keys.shares(all, 1.0, shape);
+        let mix = keys.shares(all, 1.0, shape);
         let (mut taken, mut drawn) = (Taken::default(), Vec::new());
         for _ in 0..(load / size + random.f64()) as usize {
-            let key = keys.draw(all, shares, shape, random);
+            let key = keys.draw(all, mix, shape, random);
             drawn.push(key);
             let shard = containing(shards, key);
             shard.sample_record(key, size, second);
@@ -130,11 +130,11 @@ impl Producers {
         let random = &mut random.fork();
         let does_retry = self.habits.retries_a_second > 0;
         for shard in shards {
-            let (range, shares) = (
+            let (range, mix) = (
                 shard.range,
                 keys.shares(shard.range, shard.background, shape),
             );
-            let mean = shares.iter().sum::<f64>() * load;
+            let mean = mix.iter().sum::<f64>() * load;
             let first = single.partition_point(|(key, _)| *key < range.start());
             let after = single.partition_point(|(key, _)| *key <= range.end());
             let excess: f64 = single[first..after].iter().map(|(_, excess)| excess).sum();
@@ -157,7 +157,7 @@ impl Producers {
                 shard.offer(chunk, second);
                 if does_retry {
                     self.waiting
-                        .push((chunk, keys.draw(range, shares, shape, random), second));
+                        .push((chunk, keys.draw(range, mix, shape, random), second));
                 }
             }
             if offered > 0.0 {

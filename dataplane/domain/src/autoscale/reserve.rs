@@ -51,8 +51,8 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
         (wide, claims)
     };
     let will_fit = room.limit_for_minimum(more).is_none();
-    let shares = share_out(&claims, room.for_minimum());
-    for ((shard, (_, wanted)), parts) in wide.iter().zip(&claims).zip(shares) {
+    let granted = share_out(&claims, room.for_minimum());
+    for ((shard, (_, wanted)), parts) in wide.iter().zip(&claims).zip(granted) {
         // If the next plans add the rest, this one takes some of the final boundaries.
         let at = split_points::evenly(shard.range, if will_fit { *wanted } else { parts });
         let at = evenly_selected(&at, parts as usize - 1);

@@ -33,6 +33,8 @@ pub(super) struct Overload<'a> {
     pub(super) shard: &'a ShardLoad,
     history: &'a ShardHistory,
     cause: Cause,
+    /// The height of its throttled bursts, or zero.
+    peak: f64,
     /// The load to distribute, in shards.
     pub(super) demand: f64,
 }
@@ -67,10 +69,8 @@ fn overload<'a>(
     let stabilization = policy.scale_up.stabilization;
     let is_stable = |since: Timestamp| inputs.now.saturating_since(since) >= stabilization;
     let bursts = history.bursts.filter(|it| are_serious(inputs, it));
-    let load = history
-        .averages
-        .demand()
-        .max(bursts.map_or(0.0, |it| it.peak));
+    let peak = bursts.map_or(0.0, |it| it.peak);
+    let load = history.averages.demand().max(peak);
     let is_slow = history.slow_reader_since.is_some_and(is_stable)
         && inputs.history.consumers.are_helped_by_splits();
     let for_consumer = 1.0 / report.reader_pace.max(PACE_MIN) / GROWTH;
@@ -98,6 +98,7 @@ fn overload<'a>(
         shard,
         history,
         cause,
+        peak,
         demand,
     })
 }
@@ -184,7 +185,7 @@ fn is_consumer_not_helped(inputs: Inputs<'_>) -> bool {
 
 impl Overload<'_> {
     fn throttles(&self) -> bool {
-        self.cause == Cause::Bursts
+        self.peak > 0.0
             || self.cause == Cause::Load && self.history.averages.fast > rebalancing::FULL
     }
 
@@ -220,10 +221,7 @@ impl Overload<'_> {
         if !self.throttles() || sketch.is_some_and(|it| !hot_key::is_telling(it, inputs.now)) {
             return None;
         }
-        let load = match self.cause {
-            Cause::Bursts => self.demand,
-            _ => self.history.averages.fast,
-        };
+        let load = self.history.averages.fast.max(self.peak);
         let hot = sketch.and_then(|it| hot_key::saturating_key(self.shard.id, it, load));
         hot.or_else(|| {
             (parts == 1).then(|| hot_key::unsplittable_shard(self.shard.id, sketch, load))

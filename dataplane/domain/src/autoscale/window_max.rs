@@ -33,14 +33,15 @@ impl WindowMax {
     }
 
     /// An upper bound for the sum of the series.
-    pub(super) fn sum<'a>(all: impl Iterator<Item = &'a Self> + Clone) -> Self {
-        let entries = all.clone().flat_map(|series| &series.0);
+    pub(super) fn sum<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
+        let all: Vec<_> = all.collect();
+        let entries = all.iter().flat_map(|series| &series.0);
         let mut times: Vec<_> = entries.map(|(time, _)| *time).collect();
         times.sort_unstable();
         times.dedup();
         let mut sum = Self::default();
         for time in times {
-            let value = all.clone().map(|series| series.since(time)).sum();
+            let value = all.iter().map(|series| series.since(time)).sum();
             sum.add(value, time, Timestamp::EPOCH);
         }
         sum

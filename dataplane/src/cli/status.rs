@@ -201,7 +201,7 @@ fn autoscaler(it: &Autoscaling, to: Destination) -> String {
         ("Next merge", it.next_merge_at.map(time)),
     ];
     let mut lines = vec![format!(
-        "Autoscaler: {} to {} shards, the load requires {}.",
+        "Autoscaler: {} to {} shards, {} recommended.",
         it.min_shards, it.max_shards, it.recommended_shards
     )];
     for (title, text) in facts {

@@ -238,6 +238,9 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
         (Level::Error, advice)
     } else if let Some(waiting) = &waiting {
         (Level::Warning, waiting.as_str())
+    } else if scaling.max_shards > 0 && facts.shards.len() >= scaling.max_shards as usize {
+        let advice = "The stream has maxShards shards. If the load lasts, increase it.";
+        (Level::Warning, advice)
     } else {
         (
             Level::Warning,

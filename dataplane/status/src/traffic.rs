@@ -21,6 +21,10 @@ pub(crate) fn sum(periods: &[LoadPeriod], since: Timestamp) -> LoadCounts {
 
 /// How much of the last minute is counted for something that exists since `since`.
 pub(crate) fn counted_time(since: Timestamp, now: Timestamp) -> Duration {
+    // The time of a clock that was ahead.
+    if since > now.plus(RATE_WINDOW) {
+        return RATE_WINDOW;
+    }
     let period = Resolution::FiveSeconds;
     let counted = period.start_of(now).saturating_since(since);
     counted.clamp(period.period(), RATE_WINDOW)
@@ -108,6 +112,13 @@ mod tests {
     use super::*;
 
     const START: Timestamp = Timestamp::from_secs(1_700_000_100);
+
+    #[test]
+    fn a_shard_from_the_future_has_the_rates_of_a_whole_minute() {
+        let ahead = START.plus(Duration::from_hours(24));
+        assert_eq!(counted_time(ahead, START), RATE_WINDOW);
+        assert_eq!(counted_time(START, START), Duration::from_secs(5));
+    }
 
     fn period(second: u64, accepted_bytes: u64, refused_records: u64) -> LoadPeriod {
         LoadPeriod {

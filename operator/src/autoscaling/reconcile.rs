@@ -208,7 +208,7 @@ impl Autoscaling {
         let decision = state.autoscaler.decide(&target, observation, sketches, now);
         let label = stream.name.as_str();
         self.metrics.streams.show(label, &decision.plan);
-        let must_persist = decision.action.is_reshard() || state.persisted.is_none();
+        let must_persist = decision.has_observed_change || state.persisted.is_none();
         if state.persist_schedule.should_persist(must_persist, now) {
             state.persisted = serde_json::to_string(&state.autoscaler.persisted()).ok();
         }

@@ -180,6 +180,7 @@ mod tests {
                 ..Plan::default()
             },
             action: action(change),
+            has_observed_change: false,
         }
     }
 

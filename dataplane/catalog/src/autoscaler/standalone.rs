@@ -127,7 +127,7 @@ impl Autoscaler {
             let windows = self.settings(target.stream).windows(now);
             let report = ScalingReport::of(target, &decision, windows, before.as_ref(), now);
             self.catalog.report_scaling(target.stream, Some(report));
-            has_change |= decision.action.is_reshard();
+            has_change |= decision.action.is_reshard() || decision.has_observed_change;
             match decision.action {
                 ScalingAction::None => {}
                 ScalingAction::DryRun(change) => self.log_dry_run(target.stream, change),

@@ -39,6 +39,9 @@ pub struct ScalingTarget<'a> {
 pub struct ScalingDecision {
     pub plan: Plan,
     pub action: ScalingAction,
+    /// Whether the number of shards has changed since the last decision. Rate limits depend on such changes, so the history
+    /// is persisted at once.
+    pub has_observed_change: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -57,10 +60,10 @@ pub struct StreamAutoscaler {
     history: History,
     /// When the time of the next merge was computed, and that time.
     next_merge: Option<(Timestamp, Option<Timestamp>)>,
+    open_shards: Option<u32>,
 }
 
 impl ScalingAction {
-    /// Whether the shards change. Such a decision is persisted at once, because later ones depend on it.
     pub fn is_reshard(&self) -> bool {
         matches!(self, Self::Reshard(_))
     }
@@ -79,7 +82,7 @@ impl StreamAutoscaler {
     pub fn resume(persisted: PersistedHistory) -> Self {
         Self {
             history: History::restored(persisted),
-            next_merge: None,
+            ..Self::default()
         }
     }
 
@@ -144,7 +147,12 @@ impl StreamAutoscaler {
         } else {
             ScalingAction::Reshard(change(stream, &plan))
         };
-        ScalingDecision { plan, action }
+        let before = self.open_shards.replace(plan.open_shards);
+        ScalingDecision {
+            has_observed_change: before.is_some_and(|it| it != plan.open_shards),
+            plan,
+            action,
+        }
     }
 }
 

@@ -443,3 +443,31 @@ fn a_clock_that_jumps_merges_nothing_early_and_holds_up_no_split() {
     simulation.run(3 * EVERY, &even(8.0));
     assert!(simulation.count() > 12);
 }
+
+#[test]
+fn a_split_for_many_times_the_limit_takes_no_single_sample_for_a_hot_key() {
+    let mut sketch = LoadSketch::new(HashKeyRange::ALL, START);
+    for step in 0..80 {
+        sketch.add(HashKey::new(u128::MAX / 80 * step + 7), 1.0, START);
+    }
+    let request = SplitRequest {
+        demand: 100.0,
+        target: 0.5,
+        parts_max: 16,
+        isolates: true,
+    };
+    let cuts = split_points(HashKeyRange::ALL, Some(&sketch), &request, START);
+    let parts = HashKeyRange::ALL
+        .split_at_each(&cuts)
+        .expect("they are inside");
+    assert!(parts.iter().all(|it| share(*it) < 0.1), "{parts:?}");
+}
+
+#[test]
+fn a_spike_at_the_first_reading_does_not_outlast_the_stabilization_window() {
+    let mut simulation = simulation(1);
+    simulation.policy.scale_up.stabilization = MINUTE;
+    simulation.run(4 * EVERY, &even(4.0));
+    simulation.run(5 * MINUTE, &even(0.2));
+    assert_eq!(simulation.count(), 1);
+}

@@ -36,10 +36,6 @@ impl Averages {
         self.slow += (report.load - self.slow) * weight(passed, SLOW);
     }
 
-    pub(super) fn highest(&self) -> f64 {
-        self.fast.max(self.slow)
-    }
-
     /// The load to plan for. During growth the averages lag behind, so the difference between them is added.
     pub(super) fn demand(&self) -> f64 {
         let growth = (self.fast - self.slow).max(0.0);

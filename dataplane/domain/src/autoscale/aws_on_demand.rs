@@ -8,7 +8,6 @@ use std::time::Duration;
 use super::history::{History, share};
 use super::loads::{count, shards_for};
 use super::plan::{Plan, Split, SplitReason};
-use super::policy::SelectPolicy;
 use super::room::Room;
 use super::{Inputs, split_points};
 
@@ -20,9 +19,6 @@ const PEAK_FACTOR: f64 = 2.0;
 const AGE_MIN: Duration = Duration::from_mins(1);
 
 pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
-    if inputs.policy.scale_up.select == SelectPolicy::Disabled {
-        return;
-    }
     let over = inputs.loads.shards.iter().filter_map(|shard| {
         let history = inputs.measured(shard)?;
         let (averages, report) = (history.averages, history.report());

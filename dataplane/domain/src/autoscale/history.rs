@@ -36,6 +36,9 @@ pub struct History {
     /// Recent throttled and offered writes of the stream, in seconds of a shard's limit.
     throttled: f64,
     offered: f64,
+    floor: Option<u32>,
+    /// When the minimum last grew. A scheduled window at the first observation counts too.
+    pub(super) floor_raised_at: Option<Timestamp>,
     /// The first observation does not count as a change.
     observed_at: Option<Timestamp>,
 }
@@ -68,6 +71,11 @@ impl History {
         self.observe_readings(policy, loads, now);
         self.observe_boundaries(policy, loads, now);
         self.observe_peak(policy, now);
+        let is_raised = |before| policy.floor() > before;
+        if self.floor.map_or(policy.scheduled.is_some(), is_raised) {
+            self.floor_raised_at = Some(now);
+        }
+        self.floor = Some(policy.floor());
         self.observed_at = Some(now);
     }
 

@@ -29,10 +29,12 @@ pub(super) fn is_telling(sketch: &LoadSketch, now: Timestamp) -> bool {
 }
 
 /// The keys that should get their own shard. `load` is the shard's load, as a fraction of its limit.
-pub(super) fn hot_keys(sketch: &LoadSketch, load: f64) -> Vec<HashKey> {
+pub(super) fn hot_keys(sketch: &LoadSketch, load: f64, now: Timestamp) -> Vec<HashKey> {
     let heavy = sketch.heavy_keys().into_iter();
     heavy
         .take_while(|heavy| heavy.share_low * load >= ISOLATED_FROM)
+        // Under a high load, a single sample stands for more than half a shard.
+        .take_while(|heavy| heavy.share_low * sketch.samples(now) > REPEATED_FROM)
         .map(|heavy| heavy.key)
         .collect()
 }

@@ -2,8 +2,8 @@
 
 use super::fixture::*;
 use super::*;
-use crate::HashKeyRange;
 use crate::quota::CHANGED_BOUNDARIES_MAX;
+use crate::{HashKey, HashKeyRange};
 
 fn simulation(shards: u32) -> Simulation {
     Simulation::new(policy(1, 100), shards)
@@ -48,7 +48,12 @@ fn a_plan_is_cut_down_to_each_limit_which_is_reported() {
     let mut simulation = simulation(4);
     simulation.policy.scale_up.select = SelectPolicy::Disabled;
     simulation.run(10 * MINUTE, &even(12.0));
-    assert_eq!(simulation.count(), 4);
+    let plan = simulation.tick(&even(12.0));
+    assert_eq!(
+        (simulation.count(), plan.limited_by),
+        (4, Some(Limit::ScaleUpRate))
+    );
+    assert!(plan.desired_shards > 12);
 }
 
 #[test]
@@ -148,6 +153,32 @@ fn boundaries_that_have_moved_at_the_maximum_return_when_the_load_has_gone() {
     assert!(widest(&simulation) > 0.7 && simulation.resharded == 1);
     simulation.run(20 * MINUTE, &even(0.1));
     assert!(widest(&simulation) < 0.26 && simulation.resharded == 2);
+}
+
+#[test]
+fn a_scheduled_minimum_takes_back_boundaries_that_have_moved_to_a_past_load() {
+    for (maximum, scheduled) in [(8, 8), (12, 10)] {
+        let mut simulation = Simulation::new(Policy::new(1, maximum), 1);
+        let corner = HashKey::new(u128::MAX / 16);
+        let skewed = |range: HashKeyRange| {
+            HashKeyRange::new(range.start(), range.end().min(corner))
+                .map_or(0.0, |it| 112.0 * share(it))
+        };
+        let mut sketch = crate::load_sketch::LoadSketch::new(HashKeyRange::ALL, START);
+        for step in 0..1_000 {
+            sketch.add(HashKey::new(corner.value() / 1_000 * step), 1.0, START);
+        }
+        simulation.sketches.insert(id(0), sketch);
+        simulation.run(MINUTE, &skewed);
+        simulation.run(MINUTE, &even(0.5));
+        assert!(simulation.count() == maximum && widest(&simulation) > 0.9);
+        simulation.policy.scheduled = Some(ScheduledMinimum {
+            name: "sale".to_owned(),
+            shards: scheduled,
+        });
+        simulation.run(2 * EVERY, &even(0.5));
+        assert!(widest(&simulation) * f64::from(scheduled) <= 1.01);
+    }
 }
 
 #[test]

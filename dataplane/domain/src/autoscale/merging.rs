@@ -43,7 +43,7 @@ pub(super) fn merge(inputs: Inputs<'_>, plan: &mut Plan) {
         return plan.moves.push(even);
     }
     if merges.is_empty() {
-        let usage = |shard: &ShardLoad| usage(inputs, shard, inputs.now, 1);
+        let usage = |shard: &ShardLoad, _| usage(inputs, shard, inputs.now, 1);
         return plan
             .moves
             .extend(reserve::even_shards(inputs, open - allowed, usage));
@@ -69,7 +69,7 @@ fn restored_reserve(inputs: Inputs<'_>) -> Option<Move> {
     if !is_uneven || lagging_consumer(inputs).is_some() {
         return None;
     }
-    let usage = |shard: &ShardLoad| usage(inputs, shard, inputs.now, 1);
+    let usage = |shard: &ShardLoad, _| usage(inputs, shard, inputs.now, 1);
     reserve::even_shards(inputs, inputs.policy.floor(), usage)
 }
 
@@ -122,7 +122,7 @@ pub(super) fn due_at(inputs: Inputs<'_>, at: Timestamp) -> Option<Proposal> {
 fn usage(inputs: Inputs<'_>, shard: &ShardLoad, at: Timestamp, windows: u32) -> Option<Usage> {
     let window = inputs.history.merge_window(inputs.policy, shard, at);
     let (history, start) = (inputs.measured(shard)?, at.minus(window * windows));
-    (history.is_known_since(start)).then(|| history.usage_since(start))
+    (history.has_settled() && history.is_known_since(start)).then(|| history.usage_since(start))
 }
 
 fn propose(inputs: Inputs<'_>, at: Timestamp, windows: u32) -> Proposal {
@@ -159,7 +159,8 @@ fn propose(inputs: Inputs<'_>, at: Timestamp, windows: u32) -> Proposal {
     runs.sort_by(|one, other| one.width.total_cmp(&other.width));
     let window = inputs.policy.scale_down.stabilization;
     let merges = runs.into_iter().map(|run| run.into_idle_merge(window));
-    let even = (may_reach_floor && spare > 0).then(|| reserve::even_shards(inputs, floor, usage));
+    let even = (may_reach_floor && spare > 0)
+        .then(|| reserve::even_shards(inputs, floor, |shard, _| usage(shard)));
     Proposal {
         merges: merges.collect(),
         even: even.flatten(),

@@ -153,6 +153,8 @@ pub fn decide(
     };
     let mut plan = Plan::empty(loads, history);
     if policy.is_paused {
+        let required = loads::shards_for(plan.load / policy.target);
+        plan.desired_shards = plan.desired_shards.max(required);
         return plan.held(Hold::Paused);
     }
     if loads.is_resharding {

@@ -157,7 +157,7 @@ pub enum Limit {
     Account,
     /// The pods of the pool are full.
     Pool,
-    /// A consumer is falling behind, and a split has not helped it.
+    /// A consumer is falling behind, and a split has not helped it, or its records have one key.
     Consumer,
 }
 

@@ -140,7 +140,7 @@ impl fmt::Display for Move {
         match &self.why {
             MoveReason::Uneven { highest, mean } => write!(
                 f,
-                " get equal parts of their load: the busiest has {highest:.2} of its limit, the mean is {mean:.2}"
+                " get equal parts of their load: with peaks, the busiest has {highest:.2} of its limit, the mean is {mean:.2}"
             ),
             MoveReason::Floor(minimum) => write!(f, " replaced by even shards: {minimum}"),
         }
@@ -179,7 +179,7 @@ impl fmt::Display for Limit {
                 "the pods of the pool are full: increase maxReplicas or shardsPerPod of the ShardPool, or add nodes"
             }
             Self::Consumer => {
-                "a consumer is falling behind, and more shards have not helped it: give it more workers, or make it faster"
+                "a consumer is falling behind, and more shards do not help it: give it more workers, or make it faster"
             }
         })
     }

@@ -19,7 +19,7 @@ const IDLE_FOR: Duration = Duration::from_mins(5);
 /// The most shards among which one load is spread.
 const SPREAD_SHARDS_MAX: usize = 64;
 /// Boundaries stay for at least this long, so that the readings and sketches of their shards are reliable.
-const SPREAD_AGE_MIN: Duration = Duration::from_secs(30);
+const SPREAD_AGE_MIN: Duration = Duration::from_secs(15);
 /// Spreading must leave at most this fraction of the excess load, …
 const EXCESS_LEFT_MAX: f64 = 0.75;
 /// … and remove at least this much of it, in shards.
@@ -42,7 +42,8 @@ pub(super) fn make_room(
         .minus(IDLE_FOR.min(inputs.policy.scale_down.stabilization));
     let runs = inputs.loads.shards.iter().map(|shard| {
         let history = inputs.measured(shard)?;
-        let is_free = !busy.contains(&shard.id) && history.read_capacity().is_none();
+        let is_free =
+            !busy.contains(&shard.id) && history.has_settled() && history.read_capacity().is_none();
         is_free.then(|| Run::of(shard, history.usage_since(start)))
     });
     // Each merge needs another boundary for its split.
@@ -82,7 +83,7 @@ pub(super) fn spread(
             .filter(|it| it.range() == shard.range);
         let source = Source {
             shard,
-            load: history.averages.highest().max(history.report().peak),
+            load: history.current_load(),
             sketch: sketch.filter(|it| hot_key::is_telling(it, inputs.now)),
         };
         let is_old = inputs.now.saturating_since(shard.opened_at) >= SPREAD_AGE_MIN;
@@ -90,7 +91,7 @@ pub(super) fn spread(
         let is_divisible = source.load <= FULL
             || sketch
                 .is_some_and(|it| hot_key::saturating_key(shard.id, it, source.load).is_none());
-        (is_old && is_divisible).then_some(source)
+        (is_old && history.has_settled() && is_divisible).then_some(source)
     });
     let sources: Vec<_> = sources.collect();
     let moves = throttling.iter().take(SPREAD_SHARDS_MAX).filter_map(|id| {

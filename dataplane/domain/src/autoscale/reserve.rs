@@ -36,13 +36,21 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
     // Even parts of each shard would be more than the minimum.
     if plan.is_empty() && (1..more).contains(&missing) && missing <= room.for_minimum() {
         let past = inputs.now.minus(inputs.policy.scale_down.stabilization);
-        let usage = |shard: &ShardLoad| Some(inputs.measured(shard)?.usage_since(past));
+        // All load of a shard may be in any part of it.
+        let usage = |shard: &ShardLoad, _| Some(inputs.measured(shard)?.usage_since(past));
         let even = inputs
             .may_remove_boundaries()
             .then(|| even_shards(inputs, floor, usage));
         if let Some(even) = even.flatten() {
             return plan.moves.push(even);
         }
+    }
+    if plan.is_empty()
+        && room.limit_for_minimum(more).is_some()
+        && room.limit_for_minimum(missing).is_none()
+        && let Some(even) = for_raised_minimum(inputs, &wide)
+    {
+        return plan.moves.push(even);
     }
     // The last 1 % of a large minimum.
     let (wide, claims) = if more == 0 && plan.is_empty() {
@@ -66,6 +74,24 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
         }
     }
     plan.desired_shards = plan.desired_shards.max(plan.shards_after());
+}
+
+/// Even shards for a minimum that was raised, if there is no room to split the `wide` ones. It announces an even load, so
+/// only the current load can keep the boundaries where they are.
+fn for_raised_minimum(inputs: Inputs<'_>, wide: &[&ShardLoad]) -> Option<Move> {
+    let raised_at = inputs.history.floor_raised_at?;
+    if !inputs.may_remove_boundaries() || wide.iter().all(|it| it.opened_at > raised_at) {
+        return None;
+    }
+    let usage = |shard: &ShardLoad, part: f64| {
+        let history = inputs.measured(shard).filter(|it| it.has_settled())?;
+        Some(Usage {
+            peak: history.current_load() * part,
+            ..Usage::default()
+        })
+    };
+    let number = inputs.policy.floor().max(inputs.loads.open_shards());
+    even_shards(inputs, number.min(inputs.policy.max_shards), usage)
 }
 
 /// Up to `number` of the split points.
@@ -96,11 +122,11 @@ pub(super) fn is_even_boundary(key: HashKey, shards: u32) -> bool {
 }
 
 /// Replaces all shards by `number` even ones. `None` if one of them could get too much load, or if the catalog does not
-/// take that many changes at once.
+/// take that many changes at once. `usage` gives the load to expect from a shard, of which a new one gets a fraction.
 pub(super) fn even_shards(
     inputs: Inputs<'_>,
     number: u32,
-    usage: impl Fn(&ShardLoad) -> Option<Usage>,
+    usage: impl Fn(&ShardLoad, f64) -> Option<Usage>,
 ) -> Option<Move> {
     let shards = &inputs.loads.shards;
     let parts = HashKeyRange::ALL.even_split(NonZeroU32::new(number)?)?;
@@ -116,9 +142,21 @@ pub(super) fn even_shards(
     let starts = std::iter::once(HashKey::MIN).chain(cuts.iter().copied());
     let ends = cuts.iter().filter_map(|it| it.predecessor());
     for (start, end) in starts.zip(ends.chain([HashKey::MAX])) {
-        // All load of a shard may be in the part of it that the new shard gets.
         let sources = &shards[containing(start)..=containing(end)];
-        let mut usages = sources.iter().map(&usage);
+        let mut usages = sources.iter().map(|shard| {
+            let part =
+                HashKeyRange::new(start.max(shard.range.start()), end.min(shard.range.end()))
+                    .ok()?;
+            let whole = width(shard.range);
+            usage(
+                shard,
+                if whole > 0.0 {
+                    width(part) / whole
+                } else {
+                    1.0
+                },
+            )
+        });
         let sum = usages.try_fold(Usage::default(), |sum, it| Some(sum.plus(it?)));
         if sources.len() > 1 && !merging::fits(inputs, sum?) {
             return None;

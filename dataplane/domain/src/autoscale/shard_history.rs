@@ -169,9 +169,9 @@ impl ShardHistory {
         };
         self.observe_bursts(report, at);
         let averages = self.averages;
-        let is_over = averages.demand() > policy.split_above_fast()
-            && averages.fast > policy.target
-            || averages.slow > policy.split_above_slow();
+        let is_over = averages.fast > policy.target
+            && (averages.demand() > policy.split_above_fast()
+                || averages.slow > policy.split_above_slow());
         self.over_since = (is_over && self.is_settled(at)).then(|| self.over_since.unwrap_or(now));
         let is_slow = self.read_capacity().is_some();
         self.slow_reader_since = is_slow.then(|| self.slow_reader_since.unwrap_or(now));
@@ -196,7 +196,10 @@ impl ShardHistory {
         // The rates of a reading miss a burst between two scrapes.
         let is_later = |it: Bursts| last_at > it.last_at.plus(Duration::from_secs(1));
         let is_another = report.throttled > 0.0 || self.bursts.is_none_or(is_later);
-        self.bursts = (report.peak > 1.0 && last_at > self.settles_at).then(|| Bursts {
+        // A peak of exactly 1 may be a burst that no split divides.
+        let has_throttled = report.throttled > 0.0 || self.bursts.is_some();
+        let is_throttled = report.peak > 1.0 || report.peak >= 1.0 && has_throttled;
+        self.bursts = (is_throttled && last_at > self.settles_at).then(|| Bursts {
             peak: report.peak,
             first_at: self.bursts.map_or(last_at, |it| it.first_at),
             last_at,
@@ -215,6 +218,22 @@ impl ShardHistory {
         let pace = self.report().reader_pace;
         // A consumer that is slow in old records gains nothing from a split of an idle shard.
         (pace < 1.0 && self.report().peak > 0.0).then_some(pace * self.averages.slow)
+    }
+
+    /// Whether the newest reading shows the shard's own load.
+    pub(super) fn has_settled(&self) -> bool {
+        self.reading.is_some_and(|it| self.is_settled(it.at()))
+    }
+
+    /// The load that the shard needs room for now. The peak of a smooth load that has ended does not count.
+    pub(super) fn current_load(&self) -> f64 {
+        let (report, averages) = (self.report(), self.averages);
+        let is_recent = report.peak_age_secs <= 2.0 * RATE_WINDOW.as_secs_f64();
+        if is_recent || averages.slow < 0.3 * report.peak {
+            averages.fast.max(report.peak)
+        } else {
+            averages.fast
+        }
     }
 
     /// Whether there are readings from `start` on, without a gap.

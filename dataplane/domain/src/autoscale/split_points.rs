@@ -39,16 +39,16 @@ pub fn split_points(
 ) -> Vec<HashKey> {
     match sketch {
         _ if request.parts_max < 2 => Vec::new(),
-        Some(sketch) if hot_key::is_telling(sketch, now) => by_sketch(sketch, request),
+        Some(sketch) if hot_key::is_telling(sketch, now) => by_sketch(sketch, request, now),
         Some(sketch) if sketch.samples(now) < hot_key::SAMPLES_MIN => Vec::new(),
         _ => without_sketch(range, request),
     }
 }
 
 /// Selects split points by the measured load distribution. Empty if a single key has all the load.
-fn by_sketch(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
+fn by_sketch(sketch: &LoadSketch, request: &SplitRequest, now: Timestamp) -> Vec<HashKey> {
     let mut hot = if request.isolates {
-        hot_key::hot_keys(sketch, request.demand)
+        hot_key::hot_keys(sketch, request.demand, now)
     } else {
         Vec::new()
     };
@@ -81,7 +81,9 @@ fn by_sketch(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
     cuts.retain(|cut| *cut > range.start() && *cut <= range.end());
     cuts.sort_unstable();
     cuts.dedup();
-    cuts.truncate(request.parts_max.saturating_sub(1) as usize);
+    if cuts.len() >= request.parts_max as usize {
+        return by_quantiles(sketch, request);
+    }
     cuts
 }
 

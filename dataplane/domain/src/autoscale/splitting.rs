@@ -19,7 +19,7 @@ const PARTS_MAX: u32 = 16;
 const GROWTH: f64 = 1.3;
 /// Bursts cause a split if the stream throttles this fraction of its writes, …
 const THROTTLED_SHARE_MIN: f64 = 0.01;
-/// … or if the shard has throttled this many of them. Large records collide by chance, in any number of shards.
+/// … or if the shard has throttled this many of them.
 const BURSTS_MIN: u32 = 3;
 /// The key of a burst is isolated only from a shard with more than this fraction of all hash keys.
 const ISOLATING_WIDTH_MIN: f64 = 1.0 / 32.0;
@@ -80,12 +80,7 @@ fn overload<'a>(
         (Cause::Bursts, load)
     } else if is_slow {
         (Cause::Consumer, for_consumer)
-    } else if load > policy.target
-        && stabilization.is_zero()
-        && history
-            .reading
-            .is_some_and(|it| history.is_settled(it.at()))
-    {
+    } else if load > policy.target && stabilization.is_zero() && history.has_settled() {
         (Cause::NearLoad, load)
     } else {
         return None;
@@ -116,11 +111,13 @@ pub(super) fn split(inputs: Inputs<'_>, sketches: &Sketches, room: &mut Room, pl
         let parts = count(overload.cuts(inputs, sketches, PARTS_MAX).len()) + 1;
         plan.hot_keys
             .extend(overload.hot_key(inputs, sketches, parts));
-        if parts > 1 && inputs.policy.scale_up.select != SelectPolicy::Disabled {
+        if parts > 1 {
             wanted.push((overload, parts));
+        } else if overload.cause == Cause::Consumer && overload.is_located(inputs, sketches) {
+            plan.limited_by = Some(Limit::Consumer);
         }
     }
-    if plan.limited_by.is_none() && is_consumer_not_helped(inputs) {
+    if is_consumer_not_helped(inputs) {
         plan.limited_by = Some(Limit::Consumer);
     }
     if wanted.iter().all(|(it, _)| it.cause == Cause::NearLoad) {
@@ -131,6 +128,9 @@ pub(super) fn split(inputs: Inputs<'_>, sketches: &Sketches, room: &mut Room, pl
     let required = additional_shards(required, inputs.policy.target);
     plan.desired_shards = plan.desired_shards.saturating_add(required);
     plan.limited_by = room.limit_for_load(required).or(plan.limited_by);
+    if inputs.policy.scale_up.select == SelectPolicy::Disabled {
+        return;
+    }
     let urgent = wanted.iter().filter(|(it, _)| it.throttles());
     let urgent = additional_shards(urgent, rebalancing::LOAD_MAX);
     if room.limit_for_minimum(urgent).is_some() {
@@ -189,9 +189,20 @@ impl Overload<'_> {
             || self.cause == Cause::Load && self.history.averages.fast > rebalancing::FULL
     }
 
+    /// Whether only bursts of one key or of a few large records are throttled.
+    fn is_indivisible(&self) -> bool {
+        self.cause == Cause::Bursts && self.peak <= 1.0
+    }
+
     fn sketch<'s>(&self, sketches: &'s Sketches) -> Option<&'s LoadSketch> {
         let sketch = sketches.get(&self.shard.id);
         sketch.filter(|it| it.range() == self.shard.range)
+    }
+
+    /// Whether the sketch shows where the load is.
+    fn is_located(&self, inputs: Inputs<'_>, sketches: &Sketches) -> bool {
+        let sketch = self.sketch(sketches);
+        sketch.is_some_and(|it| hot_key::is_telling(it, inputs.now))
     }
 
     /// Where to split the shard into at most `parts_max` parts. Empty if no split helps, or if that is not known yet.
@@ -203,7 +214,7 @@ impl Overload<'_> {
         let may_isolate = self.cause != Cause::Bursts
             || width(self.shard.range) > ISOLATING_WIDTH_MIN
                 && self.history.bursts.is_some_and(|it| it.count >= BURSTS_MIN);
-        if !may_isolate && sketch.is_some_and(is_one_key) {
+        if self.is_indivisible() || !may_isolate && sketch.is_some_and(is_one_key) {
             return Vec::new();
         }
         let request = SplitRequest {
@@ -224,7 +235,8 @@ impl Overload<'_> {
         let load = self.history.averages.fast.max(self.peak);
         let hot = sketch.and_then(|it| hot_key::saturating_key(self.shard.id, it, load));
         hot.or_else(|| {
-            (parts == 1).then(|| hot_key::unsplittable_shard(self.shard.id, sketch, load))
+            (parts == 1 && !self.is_indivisible())
+                .then(|| hot_key::unsplittable_shard(self.shard.id, sketch, load))
         })
     }
 
@@ -236,8 +248,7 @@ impl Overload<'_> {
                 slow: averages.slow,
                 demand: self.demand,
                 refused_share: share(report.throttled, report.accepted + report.throttled),
-                is_by_sketch: (self.sketch(sketches))
-                    .is_some_and(|it| hot_key::is_telling(it, inputs.now)),
+                is_by_sketch: self.is_located(inputs, sketches),
             },
             Cause::Bursts => SplitReason::Bursts {
                 peak: report.peak,

@@ -19,7 +19,7 @@ const LIMITS: ShardLimits = ShardLimits {
     ..ShardLimits::aws()
 };
 const TICK: Duration = Duration::from_millis(100);
-static DATA: [u8; 300_000] = [0; 300_000];
+static DATA: [u8; 900_000] = [0; 900_000];
 
 struct Served {
     throttle: WriteThrottle,
@@ -260,8 +260,8 @@ fn a_hot_key_with_few_samples_is_reported_and_its_splits_end() {
             );
             for tick in 0..3_000 {
                 let mut keys = stream.new_keys(if tick % 10 == 1 { others } else { 0 });
-                keys.extend(vec![hot; if tick % period == 0 { batch } else { 0 }]);
-                stream.put(keys, DATA.len());
+                keys.extend(vec![hot; if tick % period == 1 { batch } else { 0 }]);
+                stream.put(keys, 300_000);
             }
             assert!(
                 stream.count() <= 9,
@@ -272,6 +272,30 @@ fn a_hot_key_with_few_samples_is_reported_and_its_splits_end() {
             assert_eq!(reported, Some(hot), "{hot_key:?} {period}");
         }
     }
+}
+
+#[test]
+fn bursts_that_no_split_divides_do_not_add_shards_without_end() {
+    for others in [0, 1] {
+        let mut stream = Stream::new(Policy::new(1, 1_000), 1);
+        for tick in 0..12_000 {
+            let mut keys = stream.new_keys(if tick % 4 == 1 { others } else { 0 });
+            keys.extend(stream.new_keys((tick % 20 == 0).into()).repeat(60));
+            stream.put(keys, 1);
+        }
+        assert!(
+            stream.count() <= 12,
+            "a new key for each batch: {}",
+            stream.count()
+        );
+    }
+    let mut stream = Stream::new(Policy::new(1, 1_000), 1);
+    for tick in 0..12_000 {
+        let keys = stream.new_keys((tick % 3 == 0).into()).into_iter();
+        let random = keys.map(|key| HashKey::of_partition_key(&key.to_string()));
+        stream.put(random.collect(), 900_000);
+    }
+    assert!(stream.count() <= 32, "large records: {}", stream.count());
 }
 
 #[test]

@@ -43,7 +43,8 @@ pub struct LoadReport {
     pub throttled: f64,
     /// The smallest limit that would have throttled no new record within [`PEAK_WINDOW`]. A shard takes one second's
     /// worth at once, so a batch of twice that is a peak of 2. While producers hold records back, it is the rate at
-    /// which they sent until they were throttled.
+    /// which they sent until they were throttled. A burst that no split divides, of one key or a few large records, counts
+    /// as at most 1.
     pub peak: f64,
     /// Seconds since the load was last near `peak`.
     pub peak_age_secs: f64,
@@ -116,7 +117,8 @@ impl LoadMeter {
             bytes: fraction(bytes, limits.write_bytes_per_sec),
             records: fraction(1, limits.write_records_per_sec),
         };
-        self.writes.add(cost, new, is_admitted, now);
+        self.writes
+            .add(key_hash(record), cost, new, is_admitted, now);
     }
 
     /// Counts a consumer's read that returned records.
@@ -150,6 +152,24 @@ impl LoadMeter {
         }
         self.used_at = self.used_at.max(Some(now));
     }
+}
+
+/// Tells the keys of consecutive records apart. FNV-1a, which is quick for short keys.
+#[allow(clippy::cast_possible_truncation, reason = "both halves count")]
+fn key_hash(record: &Record) -> Option<u64> {
+    let of_explicit =
+        |key: crate::HashKey| (key.value() >> 64) as u64 ^ (key.value() as u64).rotate_left(1);
+    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    let of_text = || {
+        Some(
+            record
+                .partition_key
+                .as_ref()?
+                .bytes()
+                .fold(0xcbf2_9ce4_8422_2325, step),
+        )
+    };
+    record.explicit_hash_key.map(of_explicit).or_else(of_text)
 }
 
 /// `amount` in seconds of the limit. Zero without a limit.

@@ -15,6 +15,10 @@ const BURST_MAX: Duration = Duration::from_secs(8);
 const PEAK_PERIOD: Duration = Duration::from_secs(5);
 /// A later peak of this fraction of the highest gives the report its age.
 const NEAR: f64 = 0.9;
+/// A burst of fewer records is a chance collision of large ones, which happens in any number of shards.
+const BURST_RECORDS_MIN: f64 = 5.5;
+/// A burst of fewer keys is that of one key, which no split divides.
+const BURST_KEYS_MIN: f64 = 1.5;
 /// The rate of a burst is taken over at least this many seconds, so that of a single batch is less than twice its peak.
 const RATE_SECS_MIN: f64 = 0.55;
 
@@ -52,6 +56,10 @@ struct Slot {
     new: Cost,
     /// `new`, with at most one second for a record: a full token bucket admits a record of any size.
     burst: Cost,
+    /// The sums of the squares of what each record, and each run of records with one key, adds to `burst`. The square of
+    /// a sum, divided by the sum of the squares, is the number of its parts, where small ones count less.
+    record_squares: f64,
+    run_squares: f64,
     accepted: Cost,
     throttled: Cost,
 }
@@ -69,11 +77,20 @@ pub(super) struct Writes {
     /// Oldest first. The last one is not in `peaks` yet.
     slots: VecDeque<Slot>,
     peaks: VecDeque<Peak>,
+    /// The key of the last record, and the size of its run.
+    run: Option<(u64, f64)>,
 }
 
 impl Writes {
-    /// `new` is the fraction of the record that counts as new load.
-    pub(super) fn add(&mut self, cost: Cost, new: f64, is_admitted: bool, now: Timestamp) {
+    /// `new` is the fraction of the record that counts as new load. `key` is a hash of its keys, if it has one.
+    pub(super) fn add(
+        &mut self,
+        key: Option<u64>,
+        cost: Cost,
+        new: f64,
+        is_admitted: bool,
+        now: Timestamp,
+    ) {
         let is_current = |slot: &Slot| now.saturating_since(slot.first_at) < SLOT;
         if !self.slots.back().is_some_and(is_current) {
             self.start_slot(now);
@@ -82,7 +99,14 @@ impl Writes {
         slot.last_at = slot.last_at.max(now);
         slot.new += cost.times(new);
         let bytes = cost.bytes.min(1.0);
-        slot.burst += Cost { bytes, ..cost }.times(new);
+        let burst = Cost { bytes, ..cost }.times(new);
+        slot.burst += burst;
+        let size = burst.highest();
+        let run = self.run.filter(|(last, _)| Some(*last) == key);
+        let before = run.map_or(0.0, |(_, size)| size);
+        self.run = key.map(|key| (key, before + size));
+        slot.record_squares += size * size;
+        slot.run_squares += size * (size + 2.0 * before);
         if is_admitted {
             slot.accepted += cost;
         } else {
@@ -110,11 +134,16 @@ impl Writes {
         while self.slots.front().is_some_and(is_old) {
             self.slots.pop_front();
         }
+        // A run goes on in the next slot only if that follows at once.
+        let is_next = |slot: &Slot| now.saturating_since(slot.last_at) < SLOT;
+        self.run = self.run.filter(|_| self.slots.back().is_some_and(is_next));
         self.slots.push_back(Slot {
             first_at: now,
             last_at: now,
             new: Cost::default(),
             burst: Cost::default(),
+            record_squares: 0.0,
+            run_squares: 0.0,
             accepted: Cost::default(),
             throttled: Cost::default(),
         });
@@ -125,10 +154,21 @@ impl Writes {
     fn newest_peak(&self) -> Option<Peak> {
         let at = self.slots.back()?.last_at;
         let (mut sum, mut load, mut rate) = (Cost::default(), 0.0_f64, 0.0_f64);
+        let (mut record_squares, mut run_squares) = (0.0, 0.0);
         for slot in self.slots.iter().rev() {
             sum += slot.burst;
+            record_squares += slot.record_squares;
+            run_squares += slot.run_squares;
             let secs = at.saturating_since(slot.first_at).as_secs_f64();
+            let square = sum.highest() * sum.highest();
+            let is_divisible = square >= BURST_RECORDS_MIN * record_squares
+                && square >= BURST_KEYS_MIN * run_squares;
             let needed = sum.highest() / (1.0 + secs);
+            let needed = if is_divisible {
+                needed
+            } else {
+                needed.min(1.0)
+            };
             load = load.max(needed);
             rate = rate.max(if needed > 1.0 {
                 sum.highest() / secs.max(RATE_SECS_MIN)

@@ -145,14 +145,24 @@ impl Producers {
             };
             let offered = (smooth + excess).max(0.0);
             let accepted = offered.min(shard.bucket);
-            if accepted > 0.0 {
-                shard.offer(self.chunk(accepted), second);
+            // The meter takes a burst of a few chunks for large records.
+            let chunk_max = if offered > 1.0 {
+                (offered / 8.0).min(1.0)
+            } else {
+                1.0
+            };
+            let mut left = accepted;
+            while left > 0.0 && shard.bucket > 0.0 {
+                let chunk = self.chunk(left.min(chunk_max).min(shard.bucket));
+                left -= chunk.size;
+                shard.offer(chunk, second);
             }
             let mut refused = offered - accepted;
             taken.offered += offered;
             taken.refused += refused;
             while refused > 0.0 {
-                let chunk = self.chunk(refused.min(if does_retry { RETRIED_CHUNK } else { 1.0 }));
+                let chunk =
+                    self.chunk(refused.min(if does_retry { RETRIED_CHUNK } else { chunk_max }));
                 refused -= chunk.size;
                 shard.offer(chunk, second);
                 if does_retry {

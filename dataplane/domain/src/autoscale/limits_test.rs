@@ -182,6 +182,30 @@ fn a_scheduled_minimum_takes_back_boundaries_that_have_moved_to_a_past_load() {
 }
 
 #[test]
+fn a_scheduled_minimum_that_first_got_only_some_splits_is_completed_when_the_load_has_gone() {
+    let mut simulation = Simulation::new(Policy::new(1, 12), 1);
+    let corner = HashKey::new(u128::MAX / 64);
+    let skewed = |range: HashKeyRange| {
+        let inside = HashKeyRange::new(range.start(), range.end().min(corner));
+        inside.map_or(0.0, |it| 256.0 * share(it))
+    };
+    let mut sketch = crate::load_sketch::LoadSketch::new(HashKeyRange::ALL, START);
+    for step in 0..1_000 {
+        sketch.add(HashKey::new(corner.value() / 1_000 * step), 1.0, START);
+    }
+    simulation.sketches.insert(id(0), sketch);
+    simulation.run(MINUTE, &skewed);
+    simulation.policy.scheduled = Some(ScheduledMinimum {
+        name: "sale".to_owned(),
+        shards: 10,
+    });
+    simulation.run(MINUTE, &skewed);
+    assert!(simulation.count() == 12 && widest(&simulation) > 0.15);
+    simulation.run(2 * MINUTE, &even(0.5));
+    assert!(widest(&simulation) <= 0.101);
+}
+
+#[test]
 fn no_boundary_moves_if_merges_are_disabled() {
     let mut simulation = Simulation::new(policy(4, 4), 4);
     simulation.policy.scale_down.select = SelectPolicy::Disabled;

@@ -2,6 +2,7 @@
 //! then takes `n` shards' worth of evenly spread keys.
 
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 use super::loads::{ShardLoad, count, shards_for, width};
 use super::plan::{Move, MoveReason, Plan, Split, SplitReason};
@@ -13,6 +14,8 @@ use crate::{HashKey, HashKeyRange};
 
 /// A shard may be this much wider than its part, because even boundaries are rounded.
 const TOLERANCE: f64 = 0.01;
+/// Shards that open this soon after the minimum was raised are its own work. Later ones follow a load.
+const FIRST_RESHARD: Duration = Duration::from_secs(30);
 
 /// The widest shard that keeps the reserve, as a fraction of all hash keys.
 pub(super) fn width_max(inputs: Inputs<'_>) -> f64 {
@@ -80,7 +83,8 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
 /// only the current load can keep the boundaries where they are.
 fn for_raised_minimum(inputs: Inputs<'_>, wide: &[&ShardLoad]) -> Option<Move> {
     let raised_at = inputs.history.floor_raised_at?;
-    if !inputs.may_remove_boundaries() || wide.iter().all(|it| it.opened_at > raised_at) {
+    let is_later = |it: &&ShardLoad| it.opened_at > raised_at.plus(FIRST_RESHARD);
+    if !inputs.may_remove_boundaries() || wide.iter().all(is_later) {
         return None;
     }
     let usage = |shard: &ShardLoad, part: f64| {

@@ -12,6 +12,9 @@ from releases import interface
 
 pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda release: release.name)
 CHART = interface.ROOT / "charts" / "anabranch"
+#: Limits that are higher now. `docs/upgrading.md` names them.
+RAISED_VALUES = {'.prometheus.resources.limits.memory = "512Mi"'}
+RAISED_SETTINGS = {'Deployment/anabranch-prometheus.spec.template.spec.volumes[data].emptyDir.sizeLimit = "2Gi"'}
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +57,7 @@ def cases(source):
 def test_every_value_exists_with_the_same_default(release, tmp_path):
     charts = (release.unpack(tmp_path) / "charts" / "anabranch", CHART)
     released, today = (leaves("", yaml.safe_load((chart / "values.yaml").read_text())) for chart in charts)
-    assert released - today == set()
+    assert released - today - RAISED_VALUES == set()
 
 
 def test_values_change_the_same_objects_in_the_same_way(release, render, tmp_path):
@@ -68,7 +71,7 @@ def test_values_change_the_same_objects_in_the_same_way(release, render, tmp_pat
         today = render(CHART, "--values", chart / "values.yaml", "--values", case)
         assert set(released) - set(today) == set(), case.name
         added, removed = settings(released) - by_default, by_default - settings(released)
-        assert added - settings(today) == set(), case.name
+        assert added - settings(today) - RAISED_SETTINGS == set(), case.name
         assert removed & settings(today) == set(), case.name
 
 

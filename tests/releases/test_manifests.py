@@ -55,7 +55,9 @@ def restrictions(path, old, new):
         if key.startswith("max") and bound < old.get(key, float("inf")) or key.startswith("min") and bound > old.get(key, -1e99):
             yield f"{path}: a tighter {key}"
     rules = [{it["rule"] for it in schema.get("x-kubernetes-validations", ())} for schema in (old, new)]
-    yield from (f"{path}: the new rule {rule}" for rule in rules[1] - rules[0] - HARMLESS)
+    # A rule for objects that have a new field applies to no released manifest.
+    guards = tuple(f"!has(self.{name}) || " for name in set(new.get("properties", ())) - set(old.get("properties", ())))
+    yield from (f"{path}: the new rule {rule}" for rule in rules[1] - rules[0] - HARMLESS if not rule.startswith(guards))
     for name, field in old.get("properties", {}).items():
         yield from restrictions(f"{path}.{name}", field, new.get("properties", {}).get(name))
     for key in ("items", "additionalProperties"):

@@ -3,7 +3,7 @@
     host ──veth── switch (bridge, API server) ──veth── node-1, node-2, … ──veth── pods
 
 The switch routes a node's pods to the node and all Services to one node that is up, whose kube-proxy sends them on: that is
-how the host reaches ClusterIPs. A partition is the switch's end of the node's cable pulled out.
+how the host reaches ClusterIPs. A partition takes the node's port out of the bridge.
 """
 
 from __future__ import annotations
@@ -79,17 +79,19 @@ def _connect(state: State, node: Node) -> None:
 def pull_cable(state: State, node: Node) -> None:
     # First, or all Services are cut off with the node, for as long as these commands take on a busy machine.
     route_services(state, avoid=node)
-    _in(switch_namespace(state), "link", "set", node.name, "down")
+    # The link stays up. Without a carrier the node would forget its neighbours, and stay cut off until its next ARP request:
+    # a second longer than the test asked for, and longer than an SDK retries.
+    _in(switch_namespace(state), "link", "set", node.name, "nomaster")
 
 
 def plug_cable(state: State, node: Node) -> None:
-    _in(switch_namespace(state), "link", "set", node.name, "up")
+    _in(switch_namespace(state), "link", "set", node.name, "master", BRIDGE)
     route_services(state)
 
 
 def plugged(state: State, node: Node) -> bool:
     shown = _in(switch_namespace(state), "-json", "link", "show", node.name, capture=True)
-    return "UP" in json.loads(shown)[0]["flags"]
+    return json.loads(shown)[0].get("master") == BRIDGE
 
 
 def route_services(state: State, avoid: Node | None = None) -> None:

@@ -210,7 +210,7 @@ impl Overload<'_> {
         let sketch = self.sketch(sketches);
         let is_one_key =
             |sketch| hot_key::saturating_key(self.shard.id, sketch, self.demand).is_some();
-        // The next burst may have another key. Isolating each of them must not go on for ever.
+        // The next burst may have another key. Isolating each of them must not go on forever.
         let may_isolate = self.cause != Cause::Bursts
             || width(self.shard.range) > ISOLATING_WIDTH_MIN
                 && self.history.bursts.is_some_and(|it| it.count >= BURSTS_MIN);

@@ -5,6 +5,7 @@
 //!  pools        ShardPool  ─► StatefulSet, Service, PodDisruptionBudget, NetworkPolicy, conditions
 //!               Shard      ─► the pods that hold its replicas (pools::placement)
 //!  replicas     Shard      ─► voters of the shard's Raft group, on those pods
+//!  health       shard pods ─► reachable and caught-up voters of each shard, for all controllers
 //!  autoscaling  load       ─► Reshard, status.autoscaling of the DataStream
 //!  pipes        Pipe       ─► the pods of its function, status.lag
 //!  (catalog)    Reconciler: activates, reshards, expires and deletes streams, as in a standalone node
@@ -26,6 +27,7 @@ mod consumers;
 pub mod definitions;
 mod disks;
 pub mod events;
+pub mod health;
 pub mod installations;
 pub mod leader_election;
 pub mod metrics;

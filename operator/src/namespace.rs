@@ -31,6 +31,7 @@ use crate::autoscaling::{Autoscaling, Prometheus, StatusCache};
 use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
+use crate::health::HealthMonitor;
 use crate::installations::Settings;
 use crate::metrics::Metrics;
 use crate::pipes::PipeController;
@@ -159,6 +160,10 @@ impl Namespace {
         let (connector, keys) = (connector_for(self.tls.as_ref()), KeyFile::none().ring());
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
+        let addresses = Arc::clone(&known_addresses);
+        let health = HealthMonitor::new(Arc::clone(&catalog), Arc::clone(&remote), addresses);
+        let health = Arc::new(health);
+        tasks.spawn(Arc::clone(&health).run());
         let disks = DiskMonitor::new(Arc::clone(&catalog), Arc::clone(&remote), known_addresses);
         let disks = Arc::new(disks);
         let executor = Executor {

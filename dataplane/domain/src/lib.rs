@@ -30,6 +30,7 @@
 //! | How much traffic did a shard have in the last days? | [`load_history`] |
 //! | Which limits apply? | [`quota`], [`throttle`] |
 //! | Where does a reader continue, and what has expired? | [`iterator`], [`retention`] |
+//! | Does a shard accept writes, and may one of its pods stop? | [`health`] |
 //! | Who may perform an action? | [`access`] |
 //! | Do all pods understand a stored kind or a message? | [`feature_level`] |
 //! | Which sequence number does a record get? | [`sequence_number`], [`shard_state`] |
@@ -39,6 +40,7 @@ pub mod autoscale;
 pub mod catalog;
 pub mod feature_level;
 pub mod hash_key;
+pub mod health;
 mod high_watermark;
 pub mod ids;
 mod initial_state;

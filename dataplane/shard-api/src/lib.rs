@@ -23,6 +23,7 @@ mod read_batch;
 mod record;
 mod remote;
 mod remote_client;
+mod remote_health;
 mod remote_levels;
 mod remote_loads;
 mod remote_logs;

@@ -126,6 +126,7 @@ impl RemoteShards {
     async fn problems_of(&self, pod: &PodName) -> Vec<ServerProblem> {
         let request = pb::DescribeRequest {
             with_problems: true,
+            ..pb::DescribeRequest::default()
         };
         let call = async { self.client(pod)?.describe(request).await };
         let mut problems = match timeout(ANSWER_TIMEOUT, call).await {

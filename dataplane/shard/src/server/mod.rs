@@ -5,6 +5,7 @@
 
 mod appends;
 mod refusals;
+mod replica_facts;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use super::ControlError;
 use crate::local_shards::ServedShards;
 use crate::server::appends::AppendService;
 use crate::server::refusals::{RequestError, encryption_key, shard_ref};
+use crate::server::replica_facts::{facts_in_memory, facts_of};
 use crate::shard_manifest::ShardManifest;
 use crate::state_host::StateHost;
 
@@ -319,22 +321,14 @@ impl ShardService for ShardServer {
                 let summary = self.served.handle(shard_ref.borrowed()).summary().await;
                 match summary {
                     Ok(summary) => {
-                        let roles = self
-                            .served
-                            .handle(shard_ref.borrowed())
-                            .group()
-                            .leadership()
-                            .roles();
-                        let has_records = self.served.handle(shard_ref.borrowed());
-                        let has_records = has_records.has_records().await;
+                        let handle = self.served.handle(shard_ref.borrowed());
+                        let has_records = handle.has_records().await;
                         Outcome::Facts(pb::Facts {
                             // With damage, only the deletion of the log may free the disk.
                             has_records: has_records.unwrap_or_else(|error| {
                                 !matches!(error, ReadError::Log(error) if error.is_damage())
                             }),
-                            leader: roles.leader.map(|pod| pod.to_string()).unwrap_or_default(),
-                            voters: roles.voters.iter().map(messages::replica_to).collect(),
-                            ..messages::facts_to(&summary)
+                            ..facts_of(&handle, &summary)
                         })
                     }
                     Err(gone @ ReadError::Gone) => {
@@ -567,13 +561,18 @@ impl ShardService for ShardServer {
         } else {
             Vec::new()
         };
+        let shards = self.manifest.all();
+        let requested = shards.iter().filter(|_| request.get_ref().with_replicas);
+        let replicas = requested.map(|shard| facts_in_memory(&self.served.registry, shard));
         Ok(Response::new(pb::DescribeResponse {
+            replicas: replicas.collect(),
+            is_unwritable: self.store.unwritable().is_some(),
             problems: problems.into_iter().map(Into::into).collect(),
             clock_problem: doubt.map(|it| it.to_string()).unwrap_or_default(),
             clock_advice: doubt.map(|it| it.advice().to_owned()).unwrap_or_default(),
             disk_uid: self.manifest.disk().to_be_bytes().to_vec().into(),
             pod: self.own.pod.as_str().to_owned(),
-            shards: self.manifest.all(),
+            shards,
             disk_used_bytes: usage.disk_bytes,
             disk_free_bytes: usage.free_bytes,
             is_storage_low: usage.reserve == Reserve::Low,

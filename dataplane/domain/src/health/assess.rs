@@ -1,0 +1,129 @@
+//! Derives the health of a shard from the reports of the pods.
+
+use std::collections::BTreeMap;
+
+use super::{PodReport, ReplicaReport, ShardHealth, Voter, VoterState, Writes};
+use crate::{PodName, ShardUid};
+
+type Pods = BTreeMap<PodName, PodReport>;
+
+/// What the observer knows about a shard besides the reports.
+#[derive(Clone, Copy, Debug)]
+pub struct ShardQuestion<'a> {
+    pub uid: ShardUid,
+    pub assigned: &'a [PodName],
+    /// The voters that were last recorded. Used only if no replica answers.
+    pub known_voters: &'a [PodName],
+    /// A voter that has reached this ordinal is caught up. It is the [`highest_ordinal`] of earlier reports: on a busy
+    /// shard, reports of the same moment always differ.
+    pub committed_before: u64,
+}
+
+/// The ordinal after the last record that any replica has applied.
+pub fn highest_ordinal(shard: ShardUid, pods: &Pods) -> u64 {
+    let ordinals = replicas_of(shard, pods).map(|(_, replica)| replica.next_ordinal);
+    ordinals.max().unwrap_or(0)
+}
+
+/// The health of a shard that existed before the pods were asked. Pods that did not answer are missing in `pods`.
+pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
+    let mut voters = Vec::new();
+    // Those that can take part in an election.
+    let mut usable = BTreeMap::new();
+    for (pod, node) in membership(shard, pods) {
+        let state = match usable_replica(shard.uid, node, pods.get(pod)) {
+            Ok(replica) => {
+                usable.insert(pod, replica);
+                if replica.next_ordinal < shard.committed_before {
+                    VoterState::Behind
+                } else {
+                    VoterState::CaughtUp
+                }
+            }
+            Err(state) => state,
+        };
+        let pod = pod.clone();
+        voters.push(Voter { pod, node, state });
+    }
+    voters.sort_unstable_by(|a, b| a.pod.cmp(&b.pod));
+    // A group starts with its first write. Before that, only its first member names a leader.
+    let is_unused = usable.values().all(|replica| replica.next_ordinal == 0);
+    let follows = |replica: &ReplicaReport, leader: &PodName| {
+        replica.leader.as_ref().map_or(is_unused, |it| it == leader)
+    };
+    let is_majority = |count: usize| count * 2 > voters.len();
+    let mut named = usable.values().filter_map(|it| it.leader.as_ref());
+    let leader = named.find(|leader| {
+        // Followers that hear a leader vouch for it, even if the observer cannot reach it.
+        let agrees = match usable.get(leader) {
+            Some(own) => own.leader.as_ref() == Some(*leader),
+            None => !pods.contains_key(*leader),
+        };
+        agrees && is_majority(usable.values().filter(|it| follows(it, leader)).count())
+    });
+    let with_log = voters.iter().filter(|it| it.state != VoterState::LogLost);
+    let writes = match (leader, with_log.count()) {
+        (Some(pod), _) if pods.get(pod).is_some_and(|it| it.is_storage_low) => Writes::StorageLow,
+        (Some(_), _) => Writes::Accepted,
+        (None, 0) => Writes::Lost,
+        (None, with_log) if !is_majority(with_log) => Writes::MajorityLost,
+        (None, _) if !is_majority(usable.len()) => Writes::NoMajority,
+        // The first write elects a leader.
+        (None, _) if is_unused => Writes::Accepted,
+        (None, _) => Writes::NoLeader,
+    };
+    for voter in &mut voters {
+        let replica = usable.get(&voter.pod).zip(leader);
+        if replica.is_some_and(|(replica, leader)| !follows(replica, leader)) {
+            voter.state = VoterState::Disconnected;
+        }
+    }
+    ShardHealth {
+        voters,
+        leader: leader.cloned(),
+        writes,
+        assigned: shard.assigned.len(),
+    }
+}
+
+fn replicas_of(shard: ShardUid, pods: &Pods) -> impl Iterator<Item = (&PodName, &ReplicaReport)> {
+    let pods = pods.iter();
+    pods.filter_map(move |(pod, report)| Some((pod, report.replicas.get(&shard)?.as_ref()?)))
+}
+
+/// The voters with their disks, according to the best-informed replica. A removed replica keeps its log for a while, and
+/// with it an old membership.
+fn membership<'a>(shard: &ShardQuestion<'a>, pods: &'a Pods) -> Vec<(&'a PodName, Option<u64>)> {
+    let replicas: Vec<_> = replicas_of(shard.uid, pods).collect();
+    let members = replicas.iter().filter(|(_, it)| !it.voters.is_empty());
+    let best = members.max_by_key(|(pod, replica)| {
+        let followers = replicas.iter();
+        let followers = followers.filter(|(_, it)| it.leader.as_ref() == Some(pod));
+        let is_assigned = shard.assigned.contains(pod);
+        (followers.count(), replica.next_ordinal, is_assigned)
+    });
+    if let Some((_, replica)) = best {
+        let voters = replica.voters.iter();
+        return voters.map(|it| (&it.pod, Some(it.node))).collect();
+    }
+    let voters = match shard.known_voters {
+        [] => shard.assigned,
+        known => known,
+    };
+    voters.iter().map(|pod| (pod, None)).collect()
+}
+
+/// The replica of the voter on disk `node`, or why it cannot vote.
+fn usable_replica(
+    shard: ShardUid,
+    node: Option<u64>,
+    pod: Option<&PodReport>,
+) -> Result<&ReplicaReport, VoterState> {
+    let pod = pod.ok_or(VoterState::Unreachable)?;
+    let has_disk = node.is_none_or(|node| node == pod.node);
+    let log = pod.replicas.get(&shard).filter(|_| has_disk);
+    let replica = log.ok_or(VoterState::LogLost)?.as_ref();
+    replica
+        .filter(|_| !pod.is_unwritable)
+        .ok_or(VoterState::Failed)
+}

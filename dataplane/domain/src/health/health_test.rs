@@ -1,0 +1,256 @@
+use std::collections::BTreeMap;
+
+use super::VoterState::{Behind, CaughtUp, Disconnected, Failed, LogLost, Unreachable};
+use super::*;
+use crate::{PodName, ReplicaId, ShardUid};
+
+const SHARD: ShardUid = ShardUid::from_bits(7);
+
+fn pod(ordinal: u64) -> PodName {
+    format!("p-{ordinal}").parse().expect("a pod's name")
+}
+
+fn replica_id(node: u64) -> ReplicaId {
+    let pod = pod(node);
+    ReplicaId { node, pod }
+}
+
+/// The reports of a group. The disk of each pod has the pod's ordinal as its ID.
+struct Group {
+    pods: BTreeMap<PodName, PodReport>,
+    assigned: Vec<PodName>,
+}
+
+impl Group {
+    /// Pod 0 leads `size` voters with 100 records.
+    fn of(size: u64) -> Self {
+        let replica = ReplicaReport {
+            next_ordinal: 100,
+            leader: Some(pod(0)),
+            voters: (0..size).map(replica_id).collect(),
+        };
+        let report = |node| PodReport {
+            node,
+            replicas: BTreeMap::from([(SHARD, Some(replica.clone()))]),
+            ..PodReport::default()
+        };
+        Self {
+            pods: (0..size).map(|node| (pod(node), report(node))).collect(),
+            assigned: (0..size).map(pod).collect(),
+        }
+    }
+
+    fn without(mut self, ordinals: &[u64]) -> Self {
+        for ordinal in ordinals {
+            self.pods.remove(&pod(*ordinal));
+        }
+        self
+    }
+
+    fn with_pods(mut self, ordinals: &[u64], change: impl Fn(&mut PodReport)) -> Self {
+        for ordinal in ordinals {
+            change(self.pods.get_mut(&pod(*ordinal)).expect("a pod"));
+        }
+        self
+    }
+
+    fn with(self, ordinals: &[u64], change: impl Fn(&mut ReplicaReport)) -> Self {
+        self.with_pods(ordinals, |report| {
+            report.replicas.values_mut().flatten().for_each(&change);
+        })
+    }
+
+    fn with_new_disks(self, ordinals: &[u64]) -> Self {
+        self.with_pods(ordinals, |report| {
+            report.node += 50;
+            report.replicas.clear();
+        })
+    }
+
+    fn health_since(&self, committed_before: u64) -> ShardHealth {
+        let question = ShardQuestion {
+            uid: SHARD,
+            assigned: &self.assigned,
+            known_voters: &[],
+            committed_before,
+        };
+        assess(&question, &self.pods)
+    }
+
+    fn health(&self) -> ShardHealth {
+        self.health_since(highest_ordinal(SHARD, &self.pods))
+    }
+}
+
+fn states(health: &ShardHealth) -> Vec<VoterState> {
+    health.voters.iter().map(|voter| voter.state).collect()
+}
+
+fn stoppable(health: &ShardHealth) -> Vec<u64> {
+    let voters = (0..).take(health.voters.len());
+    voters.filter(|it| health.may_stop(&pod(*it))).collect()
+}
+
+#[test]
+fn any_pod_of_a_healthy_shard_may_stop() {
+    let health = Group::of(3).health();
+    assert_eq!(
+        (health.writes, &health.leader),
+        (Writes::Accepted, &Some(pod(0)))
+    );
+    assert!(health.is_fully_replicated());
+    assert_eq!(stoppable(&health), [0, 1, 2]);
+    assert_eq!(health.successors(&pod(0)), [1, 2].map(replica_id));
+    assert_eq!(health.successor(&pod(1)), None, "it does not lead");
+}
+
+#[test]
+fn with_one_faulty_voter_of_three_only_that_one_may_stop() {
+    let three = || Group::of(3);
+    for (group, state) in [
+        (three().without(&[2]), Unreachable),
+        (three().with(&[2], |it| it.next_ordinal = 99), Behind),
+        (three().with(&[2], |it| it.leader = None), Disconnected),
+        (
+            three().with_pods(&[2], |it| it.is_unwritable = true),
+            Failed,
+        ),
+        (
+            three().with_pods(&[2], |it| drop(it.replicas.insert(SHARD, None))),
+            Failed,
+        ),
+        (three().with_pods(&[2], |it| it.node = 9), LogLost),
+        (three().with_pods(&[2], |it| it.replicas.clear()), LogLost),
+    ] {
+        let health = group.health();
+        assert_eq!(states(&health), [CaughtUp, CaughtUp, state]);
+        assert_eq!(health.writes, Writes::Accepted, "{state:?}");
+        assert_eq!(stoppable(&health), [2], "{state:?}");
+        assert_eq!(health.successors(&pod(0)), [replica_id(1)]);
+        assert!(health.may_stop(&pod(7)), "it has no vote");
+    }
+}
+
+#[test]
+fn five_voters_tolerate_a_stop_besides_a_fault() {
+    assert_eq!(
+        stoppable(&Group::of(5).without(&[4]).health()),
+        [0, 1, 2, 3, 4]
+    );
+    assert_eq!(stoppable(&Group::of(5).without(&[3, 4]).health()), [3, 4]);
+}
+
+#[test]
+fn a_voter_of_a_busy_shard_is_caught_up_with_the_records_of_a_while_ago() {
+    let busy = Group::of(3).with(&[0], |it| it.next_ordinal = 5_000);
+    assert!(busy.health_since(100).is_fully_replicated());
+    assert_eq!(states(&busy.health_since(101)), [CaughtUp, Behind, Behind]);
+}
+
+#[test]
+fn a_leader_without_a_majority_does_not_lead() {
+    let health = Group::of(3).without(&[1, 2]).health();
+    assert_eq!((health.writes, &health.leader), (Writes::NoMajority, &None));
+    assert_eq!(
+        health.describe_faults(),
+        "p-1 is unreachable, p-2 is unreachable"
+    );
+    assert!(stoppable(&health).is_empty(), "the others may still serve");
+    let cut_off = Group::of(3).with(&[1, 2], |it| it.leader = None).health();
+    assert_eq!((cut_off.writes, cut_off.leader), (Writes::NoLeader, None));
+}
+
+#[test]
+fn the_majority_decides_who_leads() {
+    let deposed = Group::of(3).with(&[1, 2], |it| it.leader = Some(pod(1)));
+    assert_eq!(deposed.health().leader, Some(pod(1)));
+    assert_eq!(
+        states(&deposed.health()),
+        [Disconnected, CaughtUp, CaughtUp]
+    );
+    let unseen = Group::of(3).without(&[0]).health();
+    assert_eq!(
+        (unseen.writes, unseen.leader),
+        (Writes::Accepted, Some(pod(0)))
+    );
+    let resigned = Group::of(3).with(&[0], |it| it.leader = None);
+    assert_eq!(resigned.health().writes, Writes::NoLeader);
+}
+
+#[test]
+fn a_group_that_never_ran_accepts_writes() {
+    let new = || {
+        let empty = Group::of(3).with(&[0, 1, 2], |it| it.next_ordinal = 0);
+        empty.with(&[1, 2], |it| it.leader = None)
+    };
+    assert!(new().health().is_fully_replicated());
+    assert_eq!(new().health().leader, Some(pod(0)));
+    let first_is_down = new().without(&[0]).health();
+    assert_eq!(
+        (first_is_down.writes, first_is_down.leader),
+        (Writes::Accepted, None)
+    );
+    assert_eq!(new().without(&[1, 2]).health().writes, Writes::NoMajority);
+}
+
+#[test]
+fn an_unreachable_pod_is_not_a_lost_disk() {
+    let writes = |group: Group| group.health().writes;
+    assert_eq!(writes(Group::of(1).without(&[0])), Writes::NoMajority);
+    assert_eq!(writes(Group::of(1).with_new_disks(&[0])), Writes::Lost);
+    assert_eq!(writes(Group::of(3).without(&[0, 1, 2])), Writes::NoMajority);
+    assert_eq!(
+        writes(Group::of(3).with_new_disks(&[1]).without(&[2])),
+        Writes::NoMajority
+    );
+    assert_eq!(
+        writes(Group::of(3).with_new_disks(&[1, 2])),
+        Writes::MajorityLost
+    );
+    assert_eq!(
+        writes(Group::of(3).with_new_disks(&[0, 1, 2])),
+        Writes::Lost
+    );
+}
+
+#[test]
+fn a_moving_replica_on_an_unreachable_pod_is_not_lost() {
+    let pods = BTreeMap::from([(pod(1), PodReport::default())]);
+    let question = ShardQuestion {
+        uid: SHARD,
+        assigned: &[pod(1)],
+        known_voters: &[pod(0)],
+        committed_before: 0,
+    };
+    assert_eq!(assess(&question, &pods).writes, Writes::NoMajority);
+}
+
+#[test]
+fn a_leftover_log_does_not_decide_the_membership() {
+    let moved = Group::of(4).with(&[0, 1, 2], |it| it.voters.truncate(3));
+    let mut moved = moved.with(&[3], |it| it.leader = Some(pod(3)));
+    moved.assigned.truncate(3);
+    assert_eq!(states(&moved.health()), [CaughtUp; 3]);
+}
+
+#[test]
+fn a_stop_does_not_wait_where_waiting_cannot_help() {
+    assert_eq!(stoppable(&Group::of(1).health()), [0]);
+    assert_eq!(
+        stoppable(&Group::of(3).with_new_disks(&[1, 2]).health()),
+        [0, 1, 2]
+    );
+    let mut growing = Group::of(1);
+    growing.assigned = (0..3).map(pod).collect();
+    assert!(
+        stoppable(&growing.health()).is_empty(),
+        "copies are being made"
+    );
+}
+
+#[test]
+fn only_the_leaders_full_disk_refuses_writes() {
+    let low = |ordinal| Group::of(3).with_pods(&[ordinal], |it| it.is_storage_low = true);
+    assert_eq!(low(0).health().writes, Writes::StorageLow);
+    assert_eq!(low(1).health().writes, Writes::Accepted);
+}

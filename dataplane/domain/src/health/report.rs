@@ -1,0 +1,30 @@
+//! What a shard pod says about its disk and its replicas.
+
+use std::collections::BTreeMap;
+
+use crate::{PodName, ReplicaId, ShardUid};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodReport {
+    /// The ID of the pod's disk.
+    pub node: u64,
+    pub used_bytes: u64,
+    pub free_bytes: u64,
+    /// Whether free space is below the reserve. The pod then refuses records.
+    pub is_storage_low: bool,
+    /// Whether writes to the disk fail.
+    pub is_unwritable: bool,
+    /// Every log on the disk. `None` for one that the pod cannot read.
+    pub replicas: BTreeMap<ShardUid, Option<ReplicaReport>>,
+}
+
+/// A shard as one replica knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaReport {
+    /// The ordinal after the last applied record.
+    pub next_ordinal: u64,
+    /// A replica names another pod only while it receives that pod's messages.
+    pub leader: Option<PodName>,
+    /// Empty while the replica is joining.
+    pub voters: Vec<ReplicaId>,
+}

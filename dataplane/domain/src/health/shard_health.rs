@@ -1,0 +1,135 @@
+//! The health of one shard, and what follows from it for stopping a pod.
+
+use std::fmt;
+
+use crate::{PodName, ReplicaId};
+
+/// With fewer replicas, no majority is left when one stops.
+const REPLICAS_TO_TOLERATE_A_STOP: usize = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardHealth {
+    /// By pod name.
+    pub voters: Vec<Voter>,
+    /// The pod that a majority of the voters follows.
+    pub leader: Option<PodName>,
+    pub writes: Writes,
+    /// The number of pods that the shard is assigned to.
+    pub assigned: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Voter {
+    pub pod: PodName,
+    /// The disk that has the vote. `None` if no replica answers.
+    pub node: Option<u64>,
+    pub state: VoterState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VoterState {
+    CaughtUp,
+    /// It lacks records that were committed a while ago.
+    Behind,
+    /// Its pod answers, but does not follow the leader.
+    Disconnected,
+    /// Its pod cannot read the log, or cannot write to its disk.
+    Failed,
+    /// Its pod does not answer.
+    Unreachable,
+    /// Its pod has another disk now, or the disk lacks the log.
+    LogLost,
+}
+
+/// Whether a shard accepts writes, or why not. For a closed shard: whether readers can reach its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Writes {
+    Accepted,
+    /// The leader's disk is almost full.
+    StorageLow,
+    /// A majority answers, but follows no leader. This is normal for the seconds of an election.
+    NoLeader,
+    /// Too many voters are unreachable or have failed.
+    NoMajority,
+    /// Too many voters have lost their logs. The others may lack acknowledged records.
+    MajorityLost,
+    /// Every voter has lost its log.
+    Lost,
+}
+
+impl ShardHealth {
+    /// The number of voters that are reachable and caught up.
+    pub fn caught_up(&self) -> usize {
+        self.caught_up_voters().count()
+    }
+
+    fn caught_up_voters(&self) -> impl Iterator<Item = &Voter> {
+        let voters = self.voters.iter();
+        voters.filter(|voter| voter.state == VoterState::CaughtUp)
+    }
+
+    /// Whether every voter is caught up.
+    pub fn is_fully_replicated(&self) -> bool {
+        self.caught_up() == self.voters.len()
+    }
+
+    pub fn voter(&self, pod: &PodName) -> Option<&Voter> {
+        self.voters.iter().find(|voter| voter.pod == *pod)
+    }
+
+    /// Whether the other voters keep a caught-up majority without `pod`. Also true where waiting cannot help: the shard
+    /// is meant to have too few replicas for that, or its majority is lost for good.
+    ///
+    /// An unreachable pod counts as one that may still serve clients.
+    pub fn may_stop(&self, pod: &PodName) -> bool {
+        let has_vote = self
+            .voter(pod)
+            .is_some_and(|it| it.state != VoterState::LogLost);
+        let is_replicated = self.voters.len().max(self.assigned) >= REPLICAS_TO_TOLERATE_A_STOP;
+        if !has_vote || !is_replicated || self.writes >= Writes::MajorityLost {
+            return true;
+        }
+        let others = self.caught_up_voters().filter(|voter| voter.pod != *pod);
+        others.count() * 2 > self.voters.len()
+    }
+
+    /// The caught-up voters that can take the leadership from `pod`. Empty unless it leads.
+    pub fn successors(&self, pod: &PodName) -> Vec<ReplicaId> {
+        if self.leader.as_ref() != Some(pod) {
+            return Vec::new();
+        }
+        let others = self.caught_up_voters().filter(|voter| voter.pod != *pod);
+        let replicas = others.filter_map(|voter| {
+            let (node, pod) = (voter.node?, voter.pod.clone());
+            Some(ReplicaId { node, pod })
+        });
+        replicas.collect()
+    }
+
+    /// The first of [`Self::successors`].
+    pub fn successor(&self, pod: &PodName) -> Option<ReplicaId> {
+        self.successors(pod).into_iter().next()
+    }
+
+    /// The voters that are not caught up, such as `pool-1 is unreachable, pool-2 is behind`.
+    pub fn describe_faults(&self) -> String {
+        let faulty = self.voters.iter();
+        let faulty = faulty.filter(|voter| voter.state != VoterState::CaughtUp);
+        let texts: Vec<_> = faulty.map(ToString::to_string).collect();
+        texts.join(", ")
+    }
+}
+
+impl fmt::Display for Voter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state = match self.state {
+            VoterState::CaughtUp => "is caught up",
+            VoterState::Behind => "is behind",
+            VoterState::Disconnected => "is cut off from the leader",
+            VoterState::Failed => "cannot use its log",
+            VoterState::Unreachable => "is unreachable",
+            VoterState::LogLost => "has lost its log",
+        };
+        write!(f, "{} {state}", self.pod)
+    }
+}

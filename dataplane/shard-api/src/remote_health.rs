@@ -1,0 +1,84 @@
+//! Asks a shard pod for the report from which the health of its shards follows.
+
+use std::time::Duration;
+
+use anabranch_domain::PodName;
+use anabranch_domain::health::{PodReport, ReplicaReport};
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use tokio::time::timeout;
+use tonic::{Response, Status};
+
+use crate::proto::facts_response::Outcome;
+use crate::remote::{Client, RemoteShards};
+use crate::responses::describe;
+use crate::{messages, proto as pb};
+
+/// A pod answers from memory. One that takes longer counts as unreachable.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// For a pod of an earlier release, which needs a call for each shard.
+const CONCURRENT_CALLS: usize = 64;
+const ALL_CALLS_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl RemoteShards {
+    /// The error says why the pod did not answer.
+    pub async fn pod_report(&self, pod: &PodName) -> Result<PodReport, String> {
+        let mut client = self.client(pod).map_err(|status| describe(&status))?;
+        let request = pb::DescribeRequest {
+            with_replicas: true,
+            ..pb::DescribeRequest::default()
+        };
+        let described = within(ANSWER_TIMEOUT, client.describe(request)).await?;
+        let mut described = described.into_inner();
+        if described.replicas.len() != described.shards.len() {
+            let calls = ask_one_by_one(client, described.shards.clone());
+            described.replicas = within(ALL_CALLS_TIMEOUT, calls).await?;
+        }
+        let logs = described.shards.iter().zip(described.replicas);
+        let replicas = logs.filter_map(|(shard, facts)| {
+            Some((messages::uid_from(&shard.uid).ok()?, replica_from(facts)))
+        });
+        Ok(PodReport {
+            node: messages::node_of(&described.disk_uid).ok_or("the pod reported no disk")?,
+            used_bytes: described.disk_used_bytes,
+            free_bytes: described.disk_free_bytes,
+            is_storage_low: described.is_storage_low,
+            is_unwritable: described.is_unwritable,
+            replicas: replicas.collect(),
+        })
+    }
+}
+
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, String> {
+    let answer = timeout(limit, call).await;
+    let answer = answer.map_err(|_| format!("no response within {limit:?}"))?;
+    answer.map_err(|status| describe(&status))
+}
+
+async fn ask_one_by_one(
+    client: Client,
+    shards: Vec<pb::Shard>,
+) -> Result<Vec<pb::FactsResponse>, Status> {
+    let calls = stream::iter(shards).map(move |shard| {
+        let (mut client, shard) = (client.clone(), Some(shard));
+        async move {
+            let response = client.facts(pb::FactsRequest { shard }).await;
+            response.map(Response::into_inner)
+        }
+    });
+    calls.buffered(CONCURRENT_CALLS).try_collect().await
+}
+
+fn replica_from(response: pb::FactsResponse) -> Option<ReplicaReport> {
+    let Outcome::Facts(facts) = response.outcome? else {
+        return None;
+    };
+    let voters = facts.voters.iter().map(messages::replica_from);
+    Some(ReplicaReport {
+        next_ordinal: facts.next_ordinal,
+        leader: facts.leader.parse().ok(),
+        voters: voters.map_while(Result::ok).collect(),
+    })
+}

@@ -1,0 +1,30 @@
+//! What the replicas of this pod know about their groups.
+
+use anabranch_shard_api::proto::facts_response::Outcome;
+use anabranch_shard_api::proto::refused::Reason;
+use anabranch_shard_api::{ShardSummary, messages, proto as pb, refused};
+
+use crate::{ShardHandle, ShardRegistry};
+
+/// All facts but `has_records`, which may need the disk.
+pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts {
+    let roles = shard.group().leadership().roles();
+    pb::Facts {
+        leader: roles.leader.map(|pod| pod.to_string()).unwrap_or_default(),
+        voters: roles.voters.iter().map(messages::replica_to).collect(),
+        ..messages::facts_to(summary)
+    }
+}
+
+/// Neither reads the disk nor starts a group. A pod keeps the state of every readable log in memory.
+pub(super) fn facts_in_memory(registry: &ShardRegistry, shard: &pb::Shard) -> pb::FactsResponse {
+    let handle = messages::uid_from(&shard.uid).ok();
+    let facts = handle.and_then(|uid| registry.get(uid)).and_then(|handle| {
+        let summary = handle.journal().with_shard(ShardSummary::of)?;
+        Some(Outcome::Facts(facts_of(&handle, &summary)))
+    });
+    let not_loaded = || Outcome::Refused(refused(Reason::Failed, "the log is not loaded"));
+    pb::FactsResponse {
+        outcome: Some(facts.unwrap_or_else(not_loaded)),
+    }
+}

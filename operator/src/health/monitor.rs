@@ -1,0 +1,140 @@
+//! Asks every shard pod for its report at a fixed interval, and publishes the health of all shards.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anabranch_catalog::Catalog as _;
+use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_domain::PodName;
+use anabranch_domain::catalog::Snapshot;
+use anabranch_process::{Clock as _, SystemClock};
+use anabranch_shard_api::{KnownAddresses, RemoteShards};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tokio::sync::watch;
+use tokio::time::{sleep, sleep_until, timeout_at};
+use tracing::debug;
+
+use super::HealthReport;
+use super::tracker::{Answer, Tracker};
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a round waits for answers. A later one is part of the next report.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+/// The first round has no earlier answers, so it waits until every request has ended.
+const FIRST_ROUND_TIMEOUT: Duration = Duration::from_secs(10);
+/// An older report counts as missing.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(15);
+const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const ADDRESS_POLLS_MAX: u32 = 20;
+
+pub struct HealthMonitor {
+    catalog: Arc<KubernetesCatalog>,
+    remote: Arc<RemoteShards>,
+    addresses: Arc<KnownAddresses>,
+    latest: watch::Sender<Option<Arc<HealthReport>>>,
+}
+
+impl HealthMonitor {
+    pub fn new(
+        catalog: Arc<KubernetesCatalog>,
+        remote: Arc<RemoteShards>,
+        addresses: Arc<KnownAddresses>,
+    ) -> Self {
+        Self {
+            catalog,
+            remote,
+            addresses,
+            latest: watch::Sender::new(None),
+        }
+    }
+
+    /// `None` before the first round, and if the last report is too old to act on.
+    pub fn latest(&self) -> Option<Arc<HealthReport>> {
+        let latest = self.latest.borrow().clone();
+        latest.filter(|report| report.observed_since.elapsed() < REPORT_AGE_MAX)
+    }
+
+    /// Reports a change when a lasting fault begins or ends, or a shard is observed for the first time.
+    pub fn subscribe(&self) -> watch::Receiver<Option<Arc<HealthReport>>> {
+        self.latest.subscribe()
+    }
+
+    /// Runs until dropped.
+    pub async fn run(self: Arc<Self>) {
+        self.wait_for_addresses().await;
+        let mut tracker = Tracker::default();
+        let (mut requests, mut waiting) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut round_timeout = FIRST_ROUND_TIMEOUT;
+        loop {
+            let start = tokio::time::Instant::now();
+            let catalog = self.catalog.snapshot();
+            let pods = self.pods(&catalog);
+            for pod in &pods {
+                if waiting.insert(pod.clone()) {
+                    requests.push(self.ask(pod.clone(), Arc::clone(&catalog)));
+                }
+            }
+            while let Ok(Some((pod, answer))) =
+                timeout_at(start + round_timeout, requests.next()).await
+            {
+                waiting.remove(&pod);
+                tracker.record(pod, answer);
+            }
+            tracker.retain(&pods);
+            let known_voters = |stream: &_| self.catalog.reported_voters(stream);
+            let now = (Instant::now(), SystemClock.now());
+            self.publish(tracker.report(&self.catalog.snapshot(), known_voters, now));
+            while let Ok(Some((pod, answer))) = timeout_at(start + INTERVAL, requests.next()).await
+            {
+                waiting.remove(&pod);
+                tracker.record(pod, answer);
+            }
+            sleep_until(start + INTERVAL).await;
+            round_timeout = ROUND_TIMEOUT;
+        }
+    }
+
+    /// Without this, a new operator could find pods unreachable only because it has not listed them yet.
+    async fn wait_for_addresses(&self) {
+        for _ in 0..ADDRESS_POLLS_MAX {
+            if !self.addresses.pods().is_empty() {
+                return;
+            }
+            sleep(ADDRESS_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Includes pods without assigned replicas: they may still vote.
+    fn pods(&self, catalog: &Snapshot) -> BTreeSet<PodName> {
+        let shards = catalog.streams.values().flat_map(|it| it.shards.values());
+        let assigned = shards.flat_map(|shard| shard.replicas.iter().cloned());
+        assigned.chain(self.addresses.pods()).collect()
+    }
+
+    async fn ask(&self, pod: PodName, catalog_before: Arc<Snapshot>) -> (PodName, Answer) {
+        let asked_at = Instant::now();
+        let report = self.remote.pod_report(&pod).await;
+        let report = report.inspect_err(|failure| debug!(%pod, failure, "pod is unreachable"));
+        let answer = Answer {
+            asked_at,
+            catalog_before,
+            report: report.ok(),
+        };
+        (pod, answer)
+    }
+
+    fn publish(&self, report: HealthReport) {
+        fn faults(report: &HealthReport) -> impl Iterator<Item = impl PartialEq> {
+            let shards = report.shards.iter();
+            shards.map(|(uid, it)| (*uid, it.lasting_writes, it.has_lasting_fault))
+        }
+        self.latest.send_if_modified(|latest| {
+            let is_same = latest
+                .as_ref()
+                .is_some_and(|it| faults(it).eq(faults(&report)));
+            *latest = Some(Arc::new(report));
+            !is_same
+        });
+    }
+}

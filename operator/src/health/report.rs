@@ -1,0 +1,95 @@
+//! The health of all shards of a namespace at one time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use anabranch_domain::catalog::Shard;
+use anabranch_domain::health::{PodReport, ShardHealth, Writes};
+use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamName};
+
+#[derive(Debug, Clone)]
+pub struct HealthReport {
+    /// Every answer in `pods` was requested at this time or later.
+    pub observed_since: Instant,
+    /// The pods that answer.
+    pub pods: BTreeMap<PodName, PodReport>,
+    /// The pods that do not answer.
+    pub unreachable: BTreeSet<PodName>,
+    pub shards: BTreeMap<ShardUid, ObservedShard>,
+    /// Shards that are newer than an answer of one of their pods, so that nothing is known about them yet.
+    pub unobserved: Vec<(StreamName, Arc<Shard>)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObservedShard {
+    pub stream: StreamName,
+    pub shard: Arc<Shard>,
+    /// As of the latest answers. Decisions use this.
+    pub health: ShardHealth,
+    /// `health.writes`, once a fault has outlasted an election. Conditions and metrics use this.
+    pub lasting_writes: Writes,
+    /// Whether a voter has not been caught up for as long.
+    pub has_lasting_fault: bool,
+}
+
+impl ObservedShard {
+    /// Whether the shard has a voter with a lasting fault, or fewer voters than `factor`.
+    pub fn is_under_replicated(&self, factor: usize) -> bool {
+        self.has_lasting_fault || self.health.voters.len() < factor
+    }
+
+    /// Whether it has lasted that no majority follows a leader.
+    pub fn is_unavailable(&self) -> bool {
+        self.lasting_writes >= Writes::NoLeader
+    }
+}
+
+impl HealthReport {
+    pub fn is_reachable(&self, pod: &PodName) -> bool {
+        self.pods.contains_key(pod)
+    }
+
+    /// The shards that would be left without a caught-up majority if `pod` stopped. Empty if it may stop.
+    pub fn blockers(&self, pod: &PodName) -> Vec<String> {
+        let at_risk = self.shards.values().filter(|it| !it.health.may_stop(pod));
+        let at_risk = at_risk.map(
+            |ObservedShard {
+                 stream,
+                 shard,
+                 health,
+                 ..
+             }| {
+                let (caught_up, voters) =
+                    (health.caught_up(), health.voters.len().max(health.assigned));
+                let text = format!(
+                    "{stream}/{}: {caught_up} of {voters} voters are caught up",
+                    shard.id
+                );
+                match health.describe_faults().as_str() {
+                    "" => text,
+                    faults => format!("{text} ({faults})"),
+                }
+            },
+        );
+        let unobserved = self.unobserved.iter();
+        let unobserved =
+            unobserved.filter(|(_, it)| it.replicas.len() > 1 && it.replicas.contains(pod));
+        let unobserved =
+            unobserved.map(|(stream, it)| format!("{stream}/{}: not observed yet", it.id));
+        at_risk.chain(unobserved).collect()
+    }
+
+    /// The shards that `pod` leads, each with a caught-up voter that can take over. They are spread over the voters.
+    pub fn handovers(&self, pod: &PodName) -> Vec<(&ObservedShard, ReplicaId)> {
+        let mut handovers = Vec::new();
+        for shard in self.shards.values() {
+            let mut successors = shard.health.successors(pod);
+            if !successors.is_empty() {
+                let turn = handovers.len() % successors.len();
+                handovers.push((shard, successors.swap_remove(turn)));
+            }
+        }
+        handovers
+    }
+}

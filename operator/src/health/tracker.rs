@@ -1,0 +1,174 @@
+//! Keeps the latest answer of each pod, and what the health of a shard needs from earlier ones. Pure.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream};
+use anabranch_domain::health::{
+    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, highest_ordinal,
+};
+use anabranch_domain::retention::{Trim, trim};
+use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
+
+use super::{HealthReport, ObservedShard};
+
+/// A fault reaches conditions and metrics after this time: in its third round. An election or one late answer is over
+/// by then.
+const LASTING: Duration = Duration::from_secs(3);
+/// A voter has at least this long to apply a committed record.
+const LAG_ALLOWED: Duration = Duration::from_secs(1);
+/// Enough for the slowest answer.
+const ROUNDS_KEPT: usize = 8;
+
+/// The end of one request to a pod.
+pub(super) struct Answer {
+    pub(super) asked_at: Instant,
+    /// The catalog from before the request. The answer says nothing about a shard that was created later.
+    pub(super) catalog_before: Arc<Snapshot>,
+    /// `None` if the pod did not answer.
+    pub(super) report: Option<PodReport>,
+}
+
+/// Since when a shard has had each kind of fault.
+#[derive(Clone, Copy, Default)]
+struct Faults {
+    of_writes: Option<Instant>,
+    of_voters: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(super) struct Tracker {
+    answers: BTreeMap<PodName, Answer>,
+    /// The highest ordinal of each shard in the last rounds, oldest first.
+    ordinals: VecDeque<(Instant, HashMap<ShardUid, u64>)>,
+    faults: HashMap<ShardUid, Faults>,
+}
+
+impl Tracker {
+    pub(super) fn record(&mut self, pod: PodName, answer: Answer) {
+        self.answers.insert(pod, answer);
+    }
+
+    /// Forgets all other pods.
+    pub(super) fn retain(&mut self, pods: &BTreeSet<PodName>) {
+        self.answers.retain(|pod, _| pods.contains(pod));
+    }
+
+    /// Ends a round. `known_voters` returns the voters in the status of a stream's shards.
+    pub(super) fn report(
+        &mut self,
+        catalog: &Snapshot,
+        known_voters: impl Fn(&StreamName) -> BTreeMap<ShardId, Vec<PodName>>,
+        (now, wall_clock): (Instant, Timestamp),
+    ) -> HealthReport {
+        let mut report = self.report_of_pods(now);
+        let is_early_enough = |at: Instant| at + LAG_ALLOWED <= report.observed_since;
+        let earlier = self.ordinals.iter().rfind(|(at, _)| is_early_enough(*at));
+        let (mut ordinals, mut all_faults) = (HashMap::new(), HashMap::new());
+        for stream in catalog.streams.values().filter(|it| it.is_serving()) {
+            let known_voters = known_voters(&stream.name);
+            for shard in stream.shards.values() {
+                // Its logs may be deleted at any moment.
+                let is_expired =
+                    trim(shard, None, stream.retention_hours, wall_clock) == Trim::Everything;
+                if !has_logs(shard) || is_expired {
+                    continue;
+                }
+                if !self.is_observed(stream, shard) {
+                    report
+                        .unobserved
+                        .push((stream.name.clone(), Arc::clone(shard)));
+                    continue;
+                }
+                let highest = highest_ordinal(shard.uid, &report.pods);
+                ordinals.insert(shard.uid, highest);
+                let before = earlier.and_then(|(_, ordinals)| ordinals.get(&shard.uid));
+                let question = ShardQuestion {
+                    uid: shard.uid,
+                    assigned: &shard.replicas,
+                    known_voters: known_voters.get(&shard.id).map_or(&[], Vec::as_slice),
+                    committed_before: before.map_or(highest, |before| highest.min(*before)),
+                };
+                let health = assess(&question, &report.pods);
+                let faults = self.faults_of(shard.uid, &health, now);
+                all_faults.insert(shard.uid, faults);
+                let is_lasting =
+                    |since: Option<Instant>| since.is_some_and(|it| it + LASTING <= now);
+                let observed = ObservedShard {
+                    stream: stream.name.clone(),
+                    shard: Arc::clone(shard),
+                    lasting_writes: if is_lasting(faults.of_writes) {
+                        health.writes
+                    } else {
+                        Writes::Accepted
+                    },
+                    has_lasting_fault: is_lasting(faults.of_voters),
+                    health,
+                };
+                report.shards.insert(shard.uid, observed);
+            }
+        }
+        self.faults = all_faults;
+        self.ordinals.push_back((now, ordinals));
+        if self.ordinals.len() > ROUNDS_KEPT {
+            self.ordinals.pop_front();
+        }
+        report
+    }
+
+    fn report_of_pods(&self, now: Instant) -> HealthReport {
+        let mut report = HealthReport {
+            observed_since: now,
+            pods: BTreeMap::new(),
+            unreachable: BTreeSet::new(),
+            shards: BTreeMap::new(),
+            unobserved: Vec::new(),
+        };
+        for (pod, answer) in &self.answers {
+            if let Some(of_pod) = &answer.report {
+                report.observed_since = report.observed_since.min(answer.asked_at);
+                report.pods.insert(pod.clone(), of_pod.clone());
+            } else {
+                report.unreachable.insert(pod.clone());
+            }
+        }
+        report
+    }
+
+    /// Whether every answer of the shard's pods was requested after its logs were created.
+    fn is_observed(&self, stream: &Stream, shard: &Shard) -> bool {
+        let is_known = self.faults.contains_key(&shard.uid);
+        let is_later = |answer: &Answer| {
+            let before = answer.catalog_before.streams.get(&stream.name);
+            let before = before.and_then(|stream| stream.shards.get(&shard.id));
+            answer.report.is_none() || before.is_some_and(|it| it.uid == shard.uid && has_logs(it))
+        };
+        let mut answers = shard.replicas.iter().map(|pod| self.answers.get(pod));
+        is_known || answers.all(|answer| answer.is_some_and(is_later))
+    }
+
+    fn faults_of(&self, shard: ShardUid, health: &ShardHealth, now: Instant) -> Faults {
+        // A new operator must not clear the conditions of its predecessor while it waits for a fault to last.
+        let is_down = health
+            .voters
+            .iter()
+            .any(|it| it.state >= VoterState::Failed);
+        let is_inherited =
+            self.ordinals.is_empty() && (is_down || health.writes == Writes::StorageLow);
+        let start = now
+            .checked_sub(LASTING)
+            .filter(|_| is_inherited)
+            .unwrap_or(now);
+        let before = self.faults.get(&shard).copied().unwrap_or_default();
+        Faults {
+            of_writes: (health.writes != Writes::Accepted)
+                .then(|| before.of_writes.unwrap_or(start)),
+            of_voters: (!health.is_fully_replicated()).then(|| before.of_voters.unwrap_or(start)),
+        }
+    }
+}
+
+fn has_logs(shard: &Shard) -> bool {
+    shard.status != ShardStatus::Creating && !shard.replicas.is_empty()
+}

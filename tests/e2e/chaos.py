@@ -187,7 +187,7 @@ class Faults:
 
     def restart(self) -> None:
         self.kubectl("rollout", "restart", f"statefulset/{STREAM}-shards")
-        self.kubectl("rollout", "status", f"statefulset/{STREAM}-shards", "--timeout=240s")
+        self.installation.until_rolled_out(STREAM)
 
     def reshard(self) -> None:
         shards = self.chance.choice([2, 3, 4])

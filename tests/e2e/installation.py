@@ -101,6 +101,17 @@ class Installation:
         columns = "jsonpath={.status.phase} {.status.shards.open}"
         return self.kubectl("get", "datastream", stream, "--output", columns) == f"Active {count}"
 
+    def until_rolled_out(self, pool: str, seconds: float = 240) -> None:
+        """Until all pods of the pool are ready, with the template that its StatefulSet has now."""
+
+        def is_rolled_out() -> bool:
+            (found,) = self.get("statefulsets", "--selector", f"anabranch.dev/pool={pool}")["items"] or [{}]
+            status, replicas = found["status"], found["spec"]["replicas"]
+            is_observed = status["observedGeneration"] == found["metadata"]["generation"]
+            return is_observed and all(status.get(it, 0) == replicas for it in ("replicas", "updatedReplicas", "readyReplicas"))
+
+        self.until(f"the pods of {pool} are rolled out", is_rolled_out, seconds)
+
     def until(self, what: str, question, seconds: float = 60) -> object:
         return self.cluster.kubectl.until(what, question, seconds)
 

@@ -53,7 +53,7 @@ def test_what_a_disk_changed_is_repaired_from_another_copy(installation: Install
         put[int(answer["SequenceNumber"])] = data
     # After a restart, no record is in the memory of a pod.
     installation.kubectl("rollout", "restart", "statefulset/damaged-shards")
-    installation.kubectl("rollout", "status", "statefulset/damaged-shards", "--timeout=180s")
+    installation.until_rolled_out("damaged")
     kinesis.put_record(StreamName="damaged", PartitionKey="k", Data="now somebody leads")
 
     # Damage two replicas of three, so that a leader without the third has only damaged entries.

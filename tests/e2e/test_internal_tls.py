@@ -75,7 +75,7 @@ def change_to(installation: Installation, secret: str, mode: str) -> None:
     wanted = mode.lower() if secret else "off"
     installation.until(f"all pools are {wanted}", lambda: modes(installation) == {wanted})
     for pool in sets(installation):
-        installation.kubectl("rollout", "status", f"statefulset/{pool['metadata']['name']}", "--timeout=240s")
+        installation.until_rolled_out(pool["metadata"]["labels"]["anabranch.dev/pool"])
 
 
 def address_of(installation: Installation, pod: str) -> str:

@@ -100,7 +100,7 @@ def test_three_copies_are_restarted_one_by_one_under_load(installation: Installa
     installation.stream("rolled", 3, **THREE)
     with Load(installation, "rolled") as load:
         installation.kubectl("rollout", "restart", "statefulset/rolled-shards")
-        installation.kubectl("rollout", "status", "statefulset/rolled-shards", "--timeout=180s")
+        installation.until_rolled_out("rolled")
         time.sleep(2)
     load.check()
     print(f"the slowest put took {load.slowest_seconds:.2f} s")

@@ -244,6 +244,7 @@ def test_says_of_what_it_cannot_do_what_to_write_instead(installation: Installat
     told = installation.until("a condition says so", limited)
     assert "increase" in told["message"] and "replicas" in told["message"]
     installation.kubectl("delete", "datastream", "three-copies", "--timeout=30s")
+    installation.until("the pool is unused", lambda: installation.get("shardpool", "small")["status"]["streams"] == 0)
     installation.kubectl("delete", "shardpool", "small", "--timeout=30s")
 
 

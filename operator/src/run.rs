@@ -8,7 +8,6 @@ use anabranch_net::{ClientTimeouts, Connections, InternalTls};
 use anabranch_process::{Admin, LogFormat, LogOptions, logging, stop_signal};
 use anyhow::Context as _;
 use prometheus::Registry;
-use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -150,7 +149,7 @@ async fn serve_admin(
         request_head_max: Duration::from_secs(10),
         idle_max: Duration::from_mins(10),
     };
-    let listener = TcpListener::bind(options.admin_listen)
+    let listener = anabranch_net::bind(options.admin_listen)
         .await
         .with_context(|| format!("listen on {}", options.admin_listen))?;
     let connections = Connections::new(64, timeouts, shutdown.clone());

@@ -2,6 +2,7 @@
 //!
 //! Handles bytes and messages only. Knows nothing of streams or shards.
 
+mod bind;
 mod connection_metrics;
 mod connector;
 pub mod grpc;
@@ -13,6 +14,7 @@ pub mod rpc_stream;
 mod tls;
 mod watched_file;
 
+pub use bind::bind;
 pub use connection_metrics::ConnectionMetrics;
 pub use connector::{Connector, Tcp};
 pub use internal_tls::{

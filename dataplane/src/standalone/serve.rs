@@ -475,7 +475,7 @@ pub(crate) fn liveness(
 }
 
 pub(crate) async fn bind(address: SocketAddr) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address)
+    anabranch_net::bind(address)
         .await
         .with_context(|| format!("listen on {address} (another process may use the port)"))
 }

@@ -1,5 +1,6 @@
 //! `anabranch gateway`: turns flags and environment variables into [`GatewayOptions`].
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anabranch_client::command::{Failure, Outcome};
@@ -9,6 +10,7 @@ use clap::builder::TypedValueParser as _;
 
 use super::standalone;
 use crate::cli::limit_args::LimitArgs;
+use crate::cli::server_units::parse_listen;
 use crate::cli::standalone::{AccessArgs, BoundArgs, ListenerArgs, ProcessArgs, TableArgs};
 use crate::cluster::{ClusterOptions, GatewayOptions};
 
@@ -32,6 +34,10 @@ pub(super) struct GatewayArgs {
     bounds: BoundArgs,
     #[command(flatten)]
     process: ProcessArgs,
+
+    /// Serve the console over TLS at this address, and not at the admin address; needs --tls-listen
+    #[arg(long, value_name = "HOST:PORT", env = "ANABRANCH_CONSOLE_TLS_LISTEN", requires = "tls_listen", value_parser = parse_listen)]
+    console_tls_listen: Option<SocketAddr>,
 
     /// ShardPool for streams that are created through the API [default: dedicated shard pods for each stream]
     #[arg(long, value_name = "NAME", env = "ANABRANCH_DEFAULT_POOL")]
@@ -97,6 +103,7 @@ pub(super) fn run(args: GatewayArgs) -> Result<Outcome, Failure> {
         tls: args.listeners.tls()?,
         admin_listen: args.listeners.admin_listen.0,
         console: args.listeners.console(),
+        console_tls_listen: args.console_tls_listen,
         cluster: args.cluster.options(),
         default_pool: args.default_pool,
         default_replication_factor: args.default_replication_factor,

@@ -17,6 +17,10 @@ const PLUGIN: &str = "kubectl-anabranch";
 /// Options that kubectl needs too. Each has a value.
 const KUBECTL_OPTIONS: [&str; 4] = ["--namespace", "-n", "--context", "--kubeconfig"];
 const GATEWAYS: &str = "app.kubernetes.io/name=anabranch,app.kubernetes.io/component=gateway";
+/// The only port of the Service of an installation with `tls.only`.
+const TLS_PORT: &str = "kinesis-tls";
+/// With `tls.only`, a gateway serves plain text at this port of its loopback address.
+const LOOPBACK_PORT: u16 = 4567;
 const CREDENTIALS: &str = "anabranch.dev/credentials=true";
 
 /// Whether this program was started as a plugin.
@@ -40,8 +44,14 @@ pub(super) fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
             "no gateway in this namespace: choose another one with -n, or install the chart"
         ))
     })?;
-    let name = service["metadata"]["name"].as_str().unwrap_or_default();
-    let mut forward = kubectl.forward(name, &service["spec"]["ports"][0]["port"])?;
+    let port = &service["spec"]["ports"][0];
+    let mut forward = if port["name"] == TLS_PORT {
+        // The certificate is not for 127.0.0.1. Kubernetes encrypts the tunnel, and it ends inside of the pod.
+        let gateways = kubectl.first("deployment", GATEWAYS)?.unwrap_or(service);
+        kubectl.forward("deployment", &gateways, &LOOPBACK_PORT.into())?
+    } else {
+        kubectl.forward("service", &service, &port["port"])?
+    };
     let endpoint = forward.endpoint()?;
     program.env("ANABRANCH_ENDPOINT", endpoint);
     if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
@@ -118,10 +128,11 @@ impl Kubectl {
         Ok(list["items"].get(0).cloned())
     }
 
-    fn forward(&self, service: &str, port: &Value) -> Result<Forward, Failure> {
+    fn forward(&self, kind: &str, object: &Value, port: &Value) -> Result<Forward, Failure> {
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
         let child = self
             .command()
-            .args(["port-forward", &format!("service/{service}")])
+            .args(["port-forward", &format!("{kind}/{name}")])
             .arg(format!(":{port}"))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

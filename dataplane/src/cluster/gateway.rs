@@ -1,6 +1,5 @@
 //! The composition root of `anabranch gateway`: the Kinesis API over custom resources and shard pods.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,10 +97,17 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     });
     // The API starts only after the catalog is loaded, because without it every stream would be unknown. Probes start
     // now.
-    if let Some(address) = options.admin_listen {
-        let pages = pages(&options, &gateway);
-        serve_admin(address, timeouts, &process, registry, &catalog, pages).await?;
-    }
+    let certificate = watch_certificate(&options, &process)?;
+    let admin = admin(&process, registry, &catalog);
+    serve_admin(
+        &options,
+        admin,
+        &gateway,
+        certificate.clone(),
+        timeouts,
+        &process,
+    )
+    .await?;
     let mut stopping = std::pin::pin!(stop_signal());
     let signal = loop {
         tokio::select! {
@@ -121,14 +127,9 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
         let listener = bind(options.listen).await?;
         let listening = listener.local_addr()?;
         if let Some(tls) = &options.tls {
-            let files = Arc::new(WatchedFile::open(TlsFiles::new(
-                &tls.certificate,
-                &tls.key,
-            ))?);
-            spawn_file_watch(&process.tasks, &process.stop_background, &files);
             let listener = bind(tls.listen).await?;
             let service = Arc::clone(&gateway).service();
-            let serving = connections.clone().serve(listener, service, Some(files));
+            let serving = connections.clone().serve(listener, service, certificate);
             process.tasks.spawn(serving);
         }
         let serving = connections.clone().serve(listener, gateway.service(), None);
@@ -264,16 +265,57 @@ impl TokenReviewer for Tokens {
     }
 }
 
+/// The certificate of the listeners with TLS. It is reloaded when its files change.
+fn watch_certificate(
+    options: &GatewayOptions,
+    process: &Process,
+) -> anyhow::Result<Option<Arc<WatchedFile<TlsFiles>>>> {
+    let Some(tls) = &options.tls else {
+        return Ok(None);
+    };
+    let files = Arc::new(WatchedFile::open(TlsFiles::new(
+        &tls.certificate,
+        &tls.key,
+    ))?);
+    spawn_file_watch(&process.tasks, &process.stop_background, &files);
+    Ok(Some(files))
+}
+
+/// Serves the probes, the metrics and the console.
 async fn serve_admin(
-    address: SocketAddr,
+    options: &GatewayOptions,
+    admin: Admin,
+    gateway: &Arc<Gateway>,
+    certificate: Option<Arc<WatchedFile<TlsFiles>>>,
     timeouts: ClientTimeouts,
     process: &Process,
-    registry: Registry,
-    catalog: &Arc<KubernetesCatalog>,
-    console: AdminPages,
 ) -> anyhow::Result<()> {
+    let console = pages(options, gateway);
+    let (plain, secure) = match options.console_tls_listen {
+        Some(_) => (AdminPages::new(), console),
+        None => (console, AdminPages::new()),
+    };
+    for (address, pages, tls) in [
+        (options.admin_listen, plain, None),
+        (options.console_tls_listen, secure, certificate),
+    ] {
+        let Some(address) = address else {
+            continue;
+        };
+        let listener = bind(address).await?;
+        let ends = process.stop_requests.clone();
+        let connections = Connections::new(ADMIN_CONNECTIONS_MAX, timeouts, ends);
+        let service = admin.clone().service_with(pages);
+        process
+            .tasks
+            .spawn(connections.serve(listener, service, tls));
+    }
+    Ok(())
+}
+
+fn admin(process: &Process, registry: Registry, catalog: &Arc<KubernetesCatalog>) -> Admin {
     let (catalog, ending) = (Arc::clone(catalog), process.stop_requests.clone());
-    let admin = Admin {
+    Admin {
         registry,
         // Ready even if the Kubernetes API is unavailable, because reads and writes work without it.
         readiness: Arc::new(move || {
@@ -286,13 +328,5 @@ async fn serve_admin(
             }
         }),
         before_scrape: Arc::new(|| {}),
-    };
-    let listener = bind(address).await?;
-    let ends = process.stop_requests.clone();
-    let connections = Connections::new(ADMIN_CONNECTIONS_MAX, timeouts, ends);
-    let pages = admin.service_with(console);
-    process
-        .tasks
-        .spawn(connections.serve(listener, pages, None));
-    Ok(())
+    }
 }

@@ -34,6 +34,8 @@ pub struct GatewayOptions {
     pub admin_listen: Option<SocketAddr>,
     /// The console on the admin port.
     pub console: ConsoleOptions,
+    /// Moves the console to this address, with the certificate of `tls`.
+    pub console_tls_listen: Option<SocketAddr>,
     pub cluster: ClusterOptions,
     /// The `ShardPool` for streams that are created through the API. `None` creates dedicated shard pods.
     pub default_pool: Option<String>,

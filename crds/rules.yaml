@@ -107,6 +107,22 @@
 - {kind: ShardPool, old: {storage: {size: 20Gi}}, spec: {}, refused: "storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream"}
 - {kind: ShardPool, old: {storage: {storageClassName: a}}, spec: {storage: {storageClassName: b}}, refused: "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream"}
 - {kind: ShardPool, old: {}, spec: {storage: {storageClassName: b}}, refused: "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream"}
+- kind: ShardPool
+  spec:
+    resources: {requests: {cpu: 1, memory: 1073741824}, limits: {cpu: 2}}
+    requiredZones: 3
+    labels: {team: shop}
+    annotations: {example.com/mesh: "off"}
+    serviceAccountName: shards
+    imagePullSecrets: [{name: registry}]
+    volumes: [{name: ca, configMap: {name: ca}}]
+    volumeMounts: [{name: ca, mountPath: /mnt/ca, readOnly: true}]
+- {kind: ShardPool, spec: {requiredZones: 0}, refused: should be greater than or equal to 1, by: schema}
+- {kind: ShardPool, spec: {labels: {anabranch.dev/pool: other}}, refused: "the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them"}
+- {kind: ShardPool, spec: {volumes: [{name: a}]}, refused: "a volume needs exactly one of secret, configMap, emptyDir and serviceAccountToken"}
+- {kind: ShardPool, spec: {volumeMounts: [{name: data, mountPath: /mnt/data}]}, refused: "each of volumeMounts must name one of volumes: add the volume, or correct the name"}
+- {kind: ShardPool, spec: {volumes: [{name: a, emptyDir: {}}], volumeMounts: [{name: a, mountPath: /usr/lib}]}, refused: "mountPath must be below /mnt/ in shard pods: for example /mnt/ca"}
+- {kind: DataStream, spec: {podTemplate: {volumes: [{name: a, emptyDir: {}}], volumeMounts: [{name: a, mountPath: /mnt/../usr}]}}, refused: "mountPath must be below /mnt/ in shard pods: for example /mnt/ca"}
 - {kind: ShardPool, spec: {topologySpread: false}, refused: must be of type string, by: schema}
 
 - &shard
@@ -258,3 +274,19 @@
 - {kind: Pipe, spec: {stream: orders, to: {function: {image: a, timeout: 1h}}}, refused: "timeout must be between 100ms and 15m: for example 30s"}
 - {kind: Pipe, spec: {stream: orders, to: {function: {image: a, scale: {min: 2, max: 1}}}}, refused: "scale needs a min of at least 0, and a max of at least 1 and min, and at most 1000"}
 - {kind: Pipe, spec: {stream: orders, to: {function: {image: a, resources: {limits: {memory: much}}}}}, refused: "resources must be quantities: for example cpu 500m and memory 1Gi"}
+- kind: Pipe
+  spec:
+    stream: orders
+    to:
+      function:
+        image: a
+        resources: {limits: {nvidia.com/gpu: 1}}
+        envFrom: [{secretRef: {name: database}, prefix: DB_}]
+        podTemplate:
+          serviceAccountName: score
+          nodeSelector: {accelerator: gpu}
+          volumes: [{name: token, serviceAccountToken: {audience: sts.amazonaws.com}}, {name: shm, emptyDir: {medium: Memory}}]
+          volumeMounts: [{name: token, mountPath: /var/run/token}, {name: shm, mountPath: /dev/shm}]
+- {kind: Pipe, spec: {stream: orders, to: {function: {image: a, envFrom: [{prefix: A}]}}}, refused: each of envFrom needs exactly one of secretRef and configMapRef}
+- {kind: Pipe, spec: {stream: orders, to: {function: {image: a, podTemplate: {labels: {app.kubernetes.io/part-of: anabranch}}}}}, refused: "the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them"}
+- {kind: Pipe, spec: {stream: orders, to: {function: {image: a, podTemplate: {volumes: [{name: a, serviceAccountToken: {audience: a}}]}}}}, refused: "a volume with serviceAccountToken requires serviceAccountName: set it"}

@@ -6,7 +6,7 @@ mod function;
 mod status;
 mod target;
 
-pub use function::{FunctionScale, FunctionTarget};
+pub use function::{EnvSource, FunctionScale, FunctionTarget};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 pub use status::PipeStatus;

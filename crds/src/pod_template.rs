@@ -1,23 +1,31 @@
 //! Storage, resources and scheduling of shard pods, shared by `DataStream.spec.podTemplate` and `ShardPool.spec`.
+//!
+//! The pods of functions use the part [`PodSettings`].
 
 mod resources;
 mod scheduling;
+mod settings;
 mod storage;
-
-use std::collections::BTreeMap;
+mod volume;
 
 use kube::KubeSchema;
 pub use resources::PodResources;
 pub use scheduling::{Toleration, TolerationEffect, TolerationOperator, TopologySpread};
 use serde::{Deserialize, Serialize};
+pub use settings::PodSettings;
 pub use storage::Storage;
+pub use volume::{EmptyDir, ObjectName, SecretVolume, TokenVolume, Volume, VolumeMount};
 
-use crate::opaque_fields::any_object;
 use crate::refusal;
 
 /// Storage, resources and scheduling of shard pods.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+// A volume at any other path could replace the binary or a library, which has access to the keys of the installation.
+#[x_kube(validation = Rule::new(
+    "!has(self.volumeMounts) || self.volumeMounts.all(mount, mount.mountPath.startsWith('/mnt/') && !mount.mountPath.contains('..'))"
+)
+.message(refusal::SHARD_MOUNT_PATH))]
 pub struct PodTemplate {
     /// Persistent volume of each pod.
     #[serde(default)]
@@ -30,27 +38,18 @@ pub struct PodTemplate {
     #[serde(default = "PodTemplate::default_shards_per_pod")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 1000").message(refusal::SHARDS_PER_POD))]
     pub shards_per_pod: u32,
-    /// Labels that a node must have to run the pods.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 64))]
-    pub node_selector: BTreeMap<String, String>,
-    /// Taints that the pods tolerate.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64))]
-    #[x_kube(merge_strategy = ListMerge::Atomic)]
-    pub tolerations: Vec<Toleration>,
-    /// The `affinity` of the pods, as in a pod spec.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "any_object")]
-    pub affinity: Option<serde_json::Value>,
     /// How pods are spread over zones and nodes, so that the loss of one does not take a majority of replicas. `Preferred`: as
     /// evenly as possible. `Required`: one pod per node; a pod stays pending if no node is free. `Disabled`: no constraint.
     #[serde(default)]
     pub topology_spread: TopologySpread,
-    /// Priority class of the pods.
+    /// Spread the pods evenly over at least this number of zones. A pod stays pending if its zone has no free node. Use 3 to
+    /// survive the loss of a zone. Without it, zones are only preferred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 253))]
-    pub priority_class_name: Option<String>,
+    #[schemars(range(min = 1, max = 16))]
+    pub required_zones: Option<u8>,
+    /// Metadata, identity, volumes and scheduling of the pods.
+    #[serde(flatten)]
+    pub settings: PodSettings,
 }
 
 impl PodTemplate {
@@ -65,11 +64,9 @@ impl Default for PodTemplate {
             storage: Storage::default(),
             resources: PodResources::default(),
             shards_per_pod: Self::default_shards_per_pod(),
-            node_selector: BTreeMap::new(),
-            tolerations: Vec::new(),
-            affinity: None,
             topology_spread: TopologySpread::default(),
-            priority_class_name: None,
+            required_zones: None,
+            settings: PodSettings::default(),
         }
     }
 }

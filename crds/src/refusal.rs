@@ -56,6 +56,22 @@ pub const STORAGE_SHRINKS: &str =
 pub const STORAGE_CLASS_IS_IMMUTABLE: &str = "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream";
 /// A quantity of `resources`.
 pub const RESOURCES: &str = "resources must be quantities: for example cpu 500m and memory 1Gi";
+/// `labels` of pods.
+pub const RESERVED_LABEL: &str = "the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them";
+/// One of the `volumes` of pods.
+pub const VOLUME_SOURCE: &str =
+    "a volume needs exactly one of secret, configMap, emptyDir and serviceAccountToken";
+/// `volumeMounts` of pods.
+pub const MOUNT_WITHOUT_VOLUME: &str =
+    "each of volumeMounts must name one of volumes: add the volume, or correct the name";
+/// A `serviceAccountToken` among the `volumes` of pods.
+pub const TOKEN_WITHOUT_ACCOUNT: &str =
+    "a volume with serviceAccountToken requires serviceAccountName: set it";
+/// `volumeMounts` of shard pods.
+pub const SHARD_MOUNT_PATH: &str =
+    "mountPath must be below /mnt/ in shard pods: for example /mnt/ca";
+/// One of `envFrom` of a function.
+pub const ENV_SOURCE: &str = "each of envFrom needs exactly one of secretRef and configMapRef";
 /// `shardsPerPod`.
 pub const SHARDS_PER_POD: &str = "shardsPerPod must be between 1 and 1000";
 /// `ShardPool.spec.replicas` together with `minReplicas` or `maxReplicas`.

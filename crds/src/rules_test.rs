@@ -115,7 +115,7 @@ fn every_rule_is_in_the_table() {
     }
 }
 
-/// The types and [`DesiredPipe::of`] refuse the same pipes, except for names and images of pods: outside of a cluster, the user
+/// The types and [`DesiredPipe::of`] refuse the same pipes, except for names, images and settings of pods: outside of a cluster, the user
 /// starts the function.
 #[test]
 fn a_pipe_without_kubernetes_is_validated_alike() {
@@ -124,6 +124,11 @@ fn a_pipe_without_kubernetes_is_validated_alike() {
         refusal::PIPE_NAME,
         refusal::FUNCTION_IMAGE,
         refusal::RESOURCES,
+        refusal::RESERVED_LABEL,
+        refusal::VOLUME_SOURCE,
+        refusal::MOUNT_WITHOUT_VOLUME,
+        refusal::TOKEN_WITHOUT_ACCOUNT,
+        refusal::ENV_SOURCE,
     ];
     let is_pipe = |row: &Row| {
         let refused = row.refused.as_deref();

@@ -21,6 +21,8 @@ HARMLESS = {
     "self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')",
     "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || "
     "self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')",
+    # Whole numbers are accepted too.
+    "self.all(name, isQuantity(string(self[name])))",
     # Text for people.
     "Manual: requested by this object",
 }
@@ -44,6 +46,8 @@ def restrictions(path, old, new):
     if new is None:
         yield f"{path} is gone"
         return
+    if old.get("type") == "string" and new.get("x-kubernetes-int-or-string"):
+        new = {**new, "type": "string", "x-kubernetes-int-or-string": None}
     yield from (f"{path}: another {key}" for key in SAME if old.get(key) != new.get(key))
     # The default of an object repeats those of its fields.
     if "properties" not in old and old.get("default") != new.get("default") and str(new.get("default")) not in HARMLESS:

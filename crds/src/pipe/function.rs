@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::opaque_fields::any_objects;
-use crate::pod_template::PodResources;
+use crate::pod_template::{ObjectName, PodResources, PodSettings};
 use crate::refusal;
 
 /// A function for AWS Lambda. In a cluster, the operator runs its image. Elsewhere, you start its process yourself.
@@ -31,6 +31,14 @@ pub struct FunctionTarget {
     #[schemars(schema_with = "any_objects")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub env: Vec<serde_json::Value>,
+    /// Secrets and `ConfigMap`s whose keys become environment variables, as in the `envFrom` of a container.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub env_from: Vec<EnvSource>,
+    /// Metadata, identity, volumes and scheduling of the pods.
+    #[serde(default, skip_serializing_if = "PodSettings::is_empty")]
+    pub pod_template: Box<PodSettings>,
     /// CPU and memory of each pod.
     #[serde(default)]
     pub resources: PodResources,
@@ -63,6 +71,23 @@ impl FunctionTarget {
     fn default_timeout() -> String {
         "60s".to_owned()
     }
+}
+
+/// An object whose keys become environment variables.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.secretRef) != has(self.configMapRef)").message(refusal::ENV_SOURCE))]
+pub struct EnvSource {
+    /// A Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<ObjectName>,
+    /// A `ConfigMap`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config_map_ref: Option<ObjectName>,
+    /// Prefix of the names of the variables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub prefix: Option<String>,
 }
 
 /// How many pods run a function.

@@ -19,7 +19,7 @@ use clap::error::ErrorKind;
 use clap::{Args, Command, FromArgMatches as _};
 
 use crate::pools::PoolTimeouts;
-use crate::resources::{MountedTls, ShardPodSettings};
+use crate::resources::{MountedTls, PodDefaults, ShardPodSettings};
 
 /// Flags that a `ConfigMap` cannot set, because they are paths in the operator's file system.
 const PROCESS_ONLY_FLAGS: [&str; 1] = ["internal-tls-dir"];
@@ -159,6 +159,10 @@ pub struct Settings {
     )]
     pub log_format: LogFormat,
 
+    /// Settings of shard and function pods
+    #[command(flatten)]
+    pub pod_defaults: PodDefaults,
+
     /// TLS between the processes of the namespace
     #[command(flatten)]
     pub internal_tls: InternalTlsArgs,
@@ -246,6 +250,7 @@ impl Settings {
             encryption_keys_secret: self.encryption_keys_secret.clone(),
             log_format: self.log_format,
             internal_tls: tls,
+            defaults: self.pod_defaults.clone(),
             args: self.shard_args(),
         }
     }
@@ -344,6 +349,8 @@ mod tests {
                 "is not a valid Service name",
             ),
             ("rebalance-after", "soon", "invalid value 'soon'"),
+            ("pod-user", "0", "use an ID from 1"),
+            ("pod-labels", "team=shop", "invalid value 'team=shop'"),
             ("help", "", "`help` is not a setting"),
         ] {
             let mut all = data(&[]);

@@ -9,7 +9,7 @@ use anabranch_crds::{Pipe, labels};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::resources::ShardPodSettings;
+use crate::resources::{ShardPodSettings, customize, resources_or};
 
 /// Port of the sidecar for workers and probes.
 const INVOKE_PORT: u16 = 9002;
@@ -19,8 +19,6 @@ pub(super) const SIDECAR: &str = "runtime-api";
 pub(super) const FUNCTION: &str = "function";
 /// How long a pod may take to stop after the call that it is processing.
 const STOP_SECONDS: u64 = 10;
-/// The user of the containers. As in AWS Lambda, it is not root, and can write only to `/tmp`.
-const USER: u32 = 65532;
 
 fn selector(pipe: &str) -> Value {
     json!({
@@ -50,8 +48,18 @@ pub fn deployment(pipe: &Pipe, function: &FunctionTarget, settings: &ShardPodSet
         Some(_) => Vec::new(),
         None => vec![sidecar(&name, function, settings)],
     };
-    let pull_secrets = settings.image_pull_secrets.iter();
-    let pull_secrets: Value = pull_secrets.map(|name| json!({ "name": name })).collect();
+    let template = json!({
+        "metadata": { "labels": selector(&name) },
+        "spec": {
+            "automountServiceAccountToken": false,
+            "terminationGracePeriodSeconds": function.call_timeout().as_secs() + STOP_SECONDS,
+            // As in AWS Lambda, the user is not root, and can write only to `/tmp`.
+            "securityContext": settings.defaults.security_context(&["runAsUser", "runAsGroup"]),
+            "initContainers": sidecars,
+            "containers": [container(&name, function, settings)],
+            "volumes": [{ "name": "tmp", "emptyDir": {} }],
+        },
+    });
     json!({
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -60,40 +68,31 @@ pub fn deployment(pipe: &Pipe, function: &FunctionTarget, settings: &ShardPodSet
             "replicas": replicas,
             "strategy": { "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } },
             "selector": { "matchLabels": selector(&name) },
-            "template": {
-                "metadata": { "labels": selector(&name) },
-                "spec": {
-                    "automountServiceAccountToken": false,
-                    "terminationGracePeriodSeconds": function.call_timeout().as_secs() + STOP_SECONDS,
-                    "securityContext": {
-                        "runAsNonRoot": true,
-                        "runAsUser": USER,
-                        "runAsGroup": USER,
-                        "seccompProfile": { "type": "RuntimeDefault" },
-                    },
-                    "imagePullSecrets": pull_secrets,
-                    "initContainers": sidecars,
-                    "containers": [container(&name, function, settings)],
-                    "volumes": [{ "name": "tmp", "emptyDir": {} }],
-                },
-            },
+            "template": customize(template, &function.pod_template, settings),
         },
     })
 }
 
 fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -> Value {
     let probe = |path: &str| json!({ "path": path, "port": INVOKE_PORT });
+    let mut args = vec![
+        "function".to_owned(),
+        format!("--name={pipe}"),
+        format!("--timeout={}ms", function.call_timeout().as_millis()),
+    ];
+    if settings.defaults.pod_listen_address.is_some() {
+        args.push(format!(
+            "--listen={}",
+            settings.defaults.listen(INVOKE_PORT)
+        ));
+    }
     json!({
         "name": SIDECAR,
         "image": settings.image,
         "imagePullPolicy": settings.image_pull_policy,
         // With this policy, an init container keeps running beside the others.
         "restartPolicy": "Always",
-        "args": [
-            "function",
-            format!("--name={pipe}"),
-            format!("--timeout={}ms", function.call_timeout().as_millis()),
-        ],
+        "args": args,
         "env": [{ "name": "ANABRANCH_LOG_FORMAT", "value": settings.log_format.to_string() }],
         "ports": [{ "name": "invoke", "containerPort": INVOKE_PORT, "protocol": "TCP" }],
         // The function starts after this, so that it finds the Runtime API.
@@ -109,7 +108,7 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
     let mut container = json!({
         "name": FUNCTION,
         "image": function.image,
-        "resources": function.resources,
+        "resources": resources_or(&function.resources, settings.defaults.function_resources.as_ref()),
         "securityContext": container_security(),
         "volumeMounts": [{ "name": "tmp", "mountPath": "/tmp" }],
     });
@@ -117,6 +116,9 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
         if !words.is_empty() {
             container[field] = json!(words);
         }
+    }
+    if !function.env_from.is_empty() {
+        container["envFrom"] = json!(function.env_from);
     }
     let memory = json!({ "resource": "limits.memory", "divisor": "1Mi" });
     let mut env = vec![
@@ -171,6 +173,9 @@ pub fn service(pipe: &Pipe) -> Value {
 
 /// Allows only workers to call the function. What the function itself connects to is not limited.
 pub fn network_policy(pipe: &Pipe) -> Value {
+    // Not every network plugin finds the name of a sidecar's port. The name covers old pods while the port changes.
+    let port = pipe.spec.function().and_then(|function| function.port);
+    let port = port.unwrap_or(INVOKE_PORT);
     let worker = json!({
         "app.kubernetes.io/part-of": "anabranch",
         "app.kubernetes.io/component": "worker",
@@ -184,7 +189,7 @@ pub fn network_policy(pipe: &Pipe) -> Value {
             "policyTypes": ["Ingress"],
             "ingress": [{
                 "from": [{ "podSelector": { "matchLabels": worker } }],
-                "ports": [{ "port": "invoke", "protocol": "TCP" }],
+                "ports": [{ "port": "invoke", "protocol": "TCP" }, { "port": port, "protocol": "TCP" }],
             }],
         },
     })
@@ -196,6 +201,7 @@ mod tests {
     use k8s_openapi::api::apps::v1::Deployment;
 
     use super::*;
+    use crate::resources::PodDefaults;
 
     fn deployment_of(function: &Value, replicas: Option<u32>) -> Deployment {
         let pipe: Pipe = serde_json::from_value(json!({
@@ -220,6 +226,13 @@ mod tests {
             encryption_keys_secret: None,
             log_format: LogFormat::Json,
             internal_tls: None,
+            defaults: PodDefaults {
+                pod_labels: serde_json::from_value(
+                    json!({ "app.kubernetes.io/part-of": "anabranch", "team": "all" }),
+                )
+                .ok(),
+                ..PodDefaults::default()
+            },
             args: Vec::new(),
         };
         let function = pipe.spec.to.function.as_ref().expect("a function");
@@ -234,6 +247,36 @@ mod tests {
             let spec = deployment_of(&function, wanted).spec;
             assert_eq!(spec.replicas, Some(expected));
         }
+    }
+
+    #[test]
+    fn a_function_has_the_settings_of_its_template_but_no_access_to_shard_pods() {
+        let function = json!({
+            "image": "f",
+            "resources": { "limits": { "nvidia.com/gpu": 1 } },
+            "envFrom": [{ "secretRef": { "name": "database" } }],
+            "podTemplate": {
+                "labels": { "app.kubernetes.io/component": "worker" },
+                "serviceAccountName": "score",
+                "volumes": [{ "name": "id", "serviceAccountToken": { "audience": "sts" } }],
+                "volumeMounts": [{ "name": "id", "mountPath": "/id" }],
+            },
+        });
+        let template = json!(deployment_of(&function, None).spec.template);
+        let mut labels = selector("score");
+        labels["team"] = json!("all");
+        assert_eq!(template["metadata"]["labels"], labels);
+        let (pod, container) = (&template["spec"], &template["spec"]["containers"][0]);
+        assert_eq!(pod["serviceAccountName"], "score");
+        assert_eq!(pod["automountServiceAccountToken"], false);
+        let token = &pod["volumes"][1]["projected"]["sources"][0]["serviceAccountToken"];
+        assert_eq!(*token, json!({ "audience": "sts", "path": "token" }));
+        assert_eq!(
+            container["volumeMounts"][1]["name"],
+            pod["volumes"][1]["name"]
+        );
+        assert_eq!(container["envFrom"], function["envFrom"]);
+        assert_eq!(container["resources"]["limits"]["nvidia.com/gpu"], "1");
     }
 
     #[test]

@@ -7,6 +7,8 @@
 //! A worker sends the records. It needs the operator only to start and stop pods.
 
 mod function;
+#[cfg(test)]
+mod network_test;
 mod reconcile;
 
 pub use function::{deployment, network_policy, service};

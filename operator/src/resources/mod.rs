@@ -4,6 +4,7 @@
 //! out.
 
 mod network_policy;
+mod pod;
 mod pod_disruption_budget;
 mod service;
 mod stateful_set;
@@ -11,6 +12,7 @@ mod stateful_set;
 use anabranch_crds::{ShardPool, labels};
 use kube::ResourceExt as _;
 pub use network_policy::network_policy;
+pub use pod::{PodDefaults, customize, resources_or};
 pub use pod_disruption_budget::pod_disruption_budget;
 use serde_json::{Value, json};
 pub use service::service;

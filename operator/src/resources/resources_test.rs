@@ -1,6 +1,5 @@
 //! The builders' output matches the Kubernetes API types.
 
-use anabranch_crds::pod_template::TopologySpread;
 use anabranch_crds::{ShardPool, ShardPoolSpec};
 use anabranch_net::InternalTlsMode;
 use anabranch_process::LogFormat;
@@ -10,6 +9,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use super::*;
+use crate::installations::Settings;
 
 fn pool() -> ShardPool {
     let mut pool = ShardPool::new("clicks", ShardPoolSpec::default());
@@ -32,6 +32,7 @@ fn pods() -> ShardPodSettings {
         encryption_keys_secret: Some("keys".to_owned()),
         log_format: LogFormat::Json,
         internal_tls: None,
+        defaults: PodDefaults::default(),
         args: vec!["--no-limits".to_owned()],
     }
 }
@@ -97,21 +98,152 @@ fn pods_are_restricted_and_retain_their_volumes() {
     assert_eq!(format.and_then(|it| it.value.as_deref()), Some("json"));
 }
 
+/// The pod template of a pool with this spec, in an installation with these settings.
+fn template_of(spec: Value, settings: &[(&str, &str)]) -> Value {
+    let mut pool = pool();
+    pool.spec = serde_json::from_value(spec).expect("a spec");
+    let settings = settings.iter().chain(&[("shard-image", "it")]);
+    let settings = settings.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    let settings = Settings::from_config_map(&settings.collect()).expect("settings");
+    let set = stateful_set(&pool, &settings.shard_pods("a", "a"), 3, "1Gi");
+    let set: StatefulSet = serde_json::from_value(set).expect("a StatefulSet");
+    json!(set.spec.template)
+}
+
 #[test]
 fn the_topology_spread_follows_the_template() {
-    for (spread, expected) in [
-        (TopologySpread::Preferred, Some("ScheduleAnyway")),
-        (TopologySpread::Required, Some("DoNotSchedule")),
-        (TopologySpread::Disabled, None),
+    for (spec, expected) in [
+        (json!({}), "hostname ScheduleAnyway, zone ScheduleAnyway"),
+        (
+            json!({ "topologySpread": "Required" }),
+            "zone ScheduleAnyway",
+        ),
+        (json!({ "topologySpread": "Disabled" }), ""),
+        (
+            json!({ "requiredZones": 3 }),
+            "hostname ScheduleAnyway, zone DoNotSchedule 3",
+        ),
+        (
+            json!({ "topologySpread": "Disabled", "requiredZones": 2 }),
+            "zone DoNotSchedule 2",
+        ),
     ] {
-        let mut pool = pool();
-        pool.spec.pods.topology_spread = spread;
-        let pod = set_of(&pool).spec.template.spec.expect("a pod");
-        let first = pod
-            .topology_spread_constraints
-            .and_then(|all| all.into_iter().next());
-        let first = first.map(|constraint| constraint.when_unsatisfiable);
-        assert_eq!(first.as_deref(), expected);
+        let template = template_of(spec, &[]);
+        let constraints = template["spec"]["topologySpreadConstraints"].as_array();
+        let found = constraints.into_iter().flatten().map(|it| {
+            let key = it["topologyKey"].as_str().and_then(|it| it.split_once('/'));
+            let action = it["whenUnsatisfiable"].as_str().expect("an action");
+            let words = [key.expect("a label").1, action].map(str::to_owned);
+            let zones = it.get("minDomains").map(Value::to_string);
+            words.into_iter().chain(zones).collect::<Vec<_>>().join(" ")
+        });
+        assert_eq!(found.collect::<Vec<_>>().join(", "), expected);
+    }
+}
+
+#[test]
+fn a_required_spread_adds_one_pod_per_node_to_any_affinity() {
+    const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+    let own = json!({ "topologyKey": "rack" });
+    let one_per_node = json!({
+        "topologyKey": "kubernetes.io/hostname",
+        "labelSelector": { "matchLabels": selector("clicks") },
+    });
+    for (affinity, expected) in [
+        (Value::Null, json!([one_per_node])),
+        (json!({ "podAntiAffinity": "none" }), json!([one_per_node])),
+        (
+            json!({ "podAntiAffinity": { REQUIRED: [own] } }),
+            json!([own, one_per_node]),
+        ),
+    ] {
+        let template = template_of(
+            json!({ "topologySpread": "Required", "affinity": affinity }),
+            &[],
+        );
+        assert_eq!(
+            template["spec"]["affinity"]["podAntiAffinity"][REQUIRED],
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_template_adds_to_the_installation_and_replaces_nothing_of_the_operator() {
+    let spec = json!({
+        "labels": { "team": "shop", "anabranch.dev/pool": "other" },
+        "annotations": { "prometheus.io/scrape": "false" },
+        "serviceAccountName": "own",
+        "imagePullSecrets": [{ "name": "one" }, { "name": "two" }],
+        "volumes": [{ "name": "data", "configMap": { "name": "ca" } }],
+        "volumeMounts": [{ "name": "data", "mountPath": "/mnt/ca" }],
+    });
+    let common = ("pod-labels", r#"{"team":"all","site":"a,b=c"}"#);
+    let template = template_of(spec, &[common, ("image-pull-secrets", "one")]);
+    let mut labels = pod_labels("clicks");
+    labels["team"] = json!("shop");
+    labels["site"] = json!("a,b=c");
+    assert_eq!(template["metadata"]["labels"], labels);
+    assert_eq!(
+        template["metadata"]["annotations"]["prometheus.io/scrape"],
+        "false"
+    );
+    let pod = &template["spec"];
+    assert_eq!(pod["serviceAccountName"], "own");
+    assert_eq!(
+        pod["imagePullSecrets"],
+        json!([{ "name": "one" }, { "name": "two" }])
+    );
+    assert_eq!(
+        pod["volumes"][1],
+        json!({ "name": "extra-data", "configMap": { "name": "ca" } })
+    );
+    let mount = &pod["containers"][0]["volumeMounts"][2];
+    assert_eq!(
+        *mount,
+        json!({ "name": "extra-data", "mountPath": "/mnt/ca" })
+    );
+}
+
+#[test]
+fn the_installation_chooses_the_user() {
+    for (settings, expected) in [
+        (&[][..], json!(65532)),
+        (&[("pod-user", "1000")][..], json!(1000)),
+        (&[("pod-user", "platform")][..], Value::Null),
+    ] {
+        let context = &template_of(json!({}), settings)["spec"]["securityContext"];
+        assert_eq!(context["runAsNonRoot"], true);
+        for field in ["runAsUser", "runAsGroup", "fsGroup"] {
+            assert_eq!(context[field], expected, "{field}");
+        }
+    }
+}
+
+#[test]
+fn the_installation_chooses_the_listen_address() {
+    for (settings, host) in [
+        (&[][..], "0.0.0.0"),
+        (&[("pod-listen-address", "::")][..], "[::]"),
+    ] {
+        let args = &template_of(json!({}), settings)["spec"]["containers"][0]["args"];
+        assert_eq!(args[1], format!("--listen={host}:4569"));
+        assert_eq!(args[2], format!("--admin-listen={host}:9567"));
+    }
+}
+
+#[test]
+fn default_resources_apply_only_to_a_template_without_any() {
+    let default = [("shard-resources", r#"{"requests":{"cpu":0.5}}"#)];
+    for (own, expected) in [
+        (json!({}), json!({ "requests": { "cpu": "0.5" } })),
+        (
+            json!({ "limits": { "cpu": 2 } }),
+            json!({ "limits": { "cpu": "2" } }),
+        ),
+    ] {
+        let template = template_of(json!({ "resources": own }), &default);
+        assert_eq!(template["spec"]["containers"][0]["resources"], expected);
     }
 }
 

@@ -7,7 +7,8 @@ use anabranch_process::LogFormat;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::{metadata, pod_labels, selector, set_name};
+use super::pod::add;
+use super::{PodDefaults, customize, metadata, pod_labels, resources_or, selector, set_name};
 
 /// Settings that all shard pods of a namespace share.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +31,7 @@ pub struct ShardPodSettings {
     pub log_format: LogFormat,
     /// `None` without TLS between pods.
     pub internal_tls: Option<MountedTls>,
+    pub defaults: PodDefaults,
     /// Additional flags.
     pub args: Vec<String>,
 }
@@ -44,6 +46,8 @@ pub struct MountedTls {
     pub name: String,
 }
 
+const NODE: &str = "kubernetes.io/hostname";
+const ZONE: &str = "topology.kubernetes.io/zone";
 const KEYS_DIR: &str = "/etc/anabranch/encryption";
 const CERTIFICATES_DIR: &str = "/etc/anabranch/internal-tls";
 
@@ -75,10 +79,7 @@ pub fn stateful_set(
             "updateStrategy": { "type": "RollingUpdate" },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "selector": { "matchLabels": selector(&name) },
-            "template": {
-                "metadata": { "labels": pod_labels(&name), "annotations": scrape_annotations() },
-                "spec": pod(pool, settings),
-            },
+            "template": pod_template(pool, settings),
             "volumeClaimTemplates": [{
                 "metadata": { "name": "data", "labels": selector(&name) },
                 "spec": claim,
@@ -96,8 +97,17 @@ fn scrape_annotations() -> Value {
     })
 }
 
+fn pod_template(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
+    let template = json!({
+        "metadata": { "labels": pod_labels(&pool.name_any()), "annotations": scrape_annotations() },
+        "spec": pod(pool, settings),
+    });
+    let mut template = customize(template, &pool.spec.pods.settings, settings);
+    spread(&mut template["spec"], pool);
+    template
+}
+
 fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
-    let template = &pool.spec.pods;
     let mut volumes = vec![json!({ "name": "tmp", "emptyDir": {} })];
     if let Some(secret) = &settings.encryption_keys_secret {
         let secret = json!({ "secretName": secret });
@@ -107,72 +117,69 @@ fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         let secret = json!({ "secretName": tls.secret, "defaultMode": 0o440 });
         volumes.push(json!({ "name": "internal-tls", "secret": secret }));
     }
-    let mut pod = json!({
+    let ids = ["runAsUser", "runAsGroup", "fsGroup"];
+    let mut security = settings.defaults.security_context(&ids);
+    security["fsGroupChangePolicy"] = Value::from("OnRootMismatch");
+    json!({
         "serviceAccountName": settings.service_account,
         "terminationGracePeriodSeconds": 30,
-        "securityContext": {
-            "runAsNonRoot": true,
-            "runAsUser": 65532,
-            "runAsGroup": 65532,
-            "fsGroup": 65532,
-            "fsGroupChangePolicy": "OnRootMismatch",
-            "seccompProfile": { "type": "RuntimeDefault" },
-        },
+        "securityContext": security,
         "containers": [container(pool, settings)],
         "volumes": volumes,
-    });
-    for (field, value) in [
-        ("nodeSelector", json!(template.node_selector)),
-        ("tolerations", json!(template.tolerations)),
-        ("affinity", json!(template.affinity)),
-        ("priorityClassName", json!(template.priority_class_name)),
-        (
-            "topologySpreadConstraints",
-            topology_spread_constraints(pool),
-        ),
-        ("imagePullSecrets", pull_secrets(settings)),
-    ] {
-        let is_empty = value.is_null()
-            || value.as_array().is_some_and(Vec::is_empty)
-            || value.as_object().is_some_and(serde_json::Map::is_empty);
-        if !is_empty {
-            pod[field] = value;
-        }
-    }
-    pod
+    })
 }
 
-fn pull_secrets(settings: &ShardPodSettings) -> Value {
-    let names = settings.image_pull_secrets.iter();
-    names.map(|name| json!({ "name": name })).collect()
-}
-
-fn topology_spread_constraints(pool: &ShardPool) -> Value {
-    let unsatisfiable = match pool.spec.pods.topology_spread {
-        TopologySpread::Preferred => "ScheduleAnyway",
-        TopologySpread::Required => "DoNotSchedule",
-        TopologySpread::Disabled => return json!([]),
-    };
+/// Adds the rules that spread the pods over nodes and zones.
+fn spread(pod: &mut Value, pool: &ShardPool) {
+    let template = &pool.spec.pods;
+    let pods = json!({ "matchLabels": selector(&pool.name_any()) });
     let constraint = |key: &str, unsatisfiable: &str| {
         json!({
             "maxSkew": 1,
             "topologyKey": key,
             "whenUnsatisfiable": unsatisfiable,
-            "labelSelector": { "matchLabels": selector(&pool.name_any()) },
+            "labelSelector": pods,
         })
     };
-    json!([
-        constraint("kubernetes.io/hostname", unsatisfiable),
+    let mut constraints = Vec::new();
+    match template.topology_spread {
+        TopologySpread::Preferred => constraints.push(constraint(NODE, "ScheduleAnyway")),
+        // A spread constraint would allow a second pod as soon as each node has one.
+        TopologySpread::Required => {
+            let rules = member(member(pod, "affinity"), "podAntiAffinity");
+            let rules = member(rules, "requiredDuringSchedulingIgnoredDuringExecution");
+            add(rules, json!({ "topologyKey": NODE, "labelSelector": pods }));
+        }
+        TopologySpread::Disabled => {}
+    }
+    if let Some(zones) = template.required_zones {
+        let mut required = constraint(ZONE, "DoNotSchedule");
+        required["minDomains"] = Value::from(zones);
+        // A zone whose nodes the pods do not tolerate would otherwise count as an empty one.
+        required["nodeTaintsPolicy"] = Value::from("Honor");
+        constraints.push(required);
+    } else if template.topology_spread != TopologySpread::Disabled {
         // Some clusters have no zones.
-        constraint("topology.kubernetes.io/zone", "ScheduleAnyway"),
-    ])
+        constraints.push(constraint(ZONE, "ScheduleAnyway"));
+    }
+    if !constraints.is_empty() {
+        pod["topologySpreadConstraints"] = Value::from(constraints);
+    }
+}
+
+/// A member of an object. The schema does not check the content of `affinity`, so `object` can be anything.
+fn member<'a>(object: &'a mut Value, name: &str) -> &'a mut Value {
+    if !object.is_object() {
+        *object = json!({});
+    }
+    &mut object[name]
 }
 
 fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
     let mut args = vec![
         "shard".to_owned(),
-        format!("--listen=0.0.0.0:{}", settings.port),
-        "--admin-listen=0.0.0.0:9567".to_owned(),
+        format!("--listen={}", settings.defaults.listen(settings.port)),
+        format!("--admin-listen={}", settings.defaults.listen(9567)),
         "--data-dir=/var/lib/anabranch/data".to_owned(),
         format!("--namespace={}", settings.namespace),
         "--pod-name=$(POD_NAME)".to_owned(),
@@ -215,7 +222,7 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         "startupProbe": { "httpGet": probe("/healthz"), "periodSeconds": 1, "failureThreshold": 300 },
         "readinessProbe": { "httpGet": probe("/readyz"), "periodSeconds": 5 },
         "livenessProbe": { "httpGet": probe("/healthz"), "periodSeconds": 10, "failureThreshold": 6 },
-        "resources": resources(pool),
+        "resources": resources_or(&pool.spec.pods.resources, settings.defaults.shard_resources.as_ref()),
         "securityContext": {
             "allowPrivilegeEscalation": false,
             "readOnlyRootFilesystem": true,
@@ -223,8 +230,4 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         },
         "volumeMounts": mounts,
     })
-}
-
-fn resources(pool: &ShardPool) -> Value {
-    json!(pool.spec.pods.resources)
 }

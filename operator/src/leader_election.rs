@@ -2,20 +2,27 @@
 //!
 //! The Lease does not fence: a former holder that was paused can still send one write. The API server rejects this
 //! write because it carries an old resource version. Source: <https://kubernetes.io/docs/concepts/architecture/leases/>
+//!
+//! No decision compares the clocks of two nodes: a Lease expires when a candidate has seen it unchanged for its duration.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, PostParams};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
 /// Name of the Lease in each managed namespace.
 pub const LEASE_NAME: &str = "anabranch-operator";
 /// A holder loses the Lease if it does not renew it for this long.
 const LEASE_DURATION: Duration = Duration::from_secs(15);
+/// A holder stops if it has not renewed the Lease for this long, which is before another candidate may take it.
+const RENEW_DEADLINE: Duration = Duration::from_secs(12);
+/// For one attempt. The Kubernetes client itself waits forever.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the holder renews the Lease and the other candidates check it.
 const RENEW_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -24,6 +31,17 @@ pub struct LeaderElector {
     leases: kube::Api<Lease>,
     namespace: String,
     identity: String,
+    observed: Mutex<Observed>,
+}
+
+/// Times on this process's monotonic clock.
+struct Observed {
+    /// Resource version of the Lease at the last read.
+    version: Option<String>,
+    /// When that version was first read.
+    unchanged_since: Instant,
+    /// When the last successful attempt began.
+    renewed_at: Instant,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -34,24 +52,22 @@ pub enum LeaseDecision {
     Wait,
 }
 
-/// Decides whether the candidate `identity` can acquire or renew the Lease. Pure.
-pub fn decide(lease: Option<&LeaseSpec>, identity: &str, now: Timestamp) -> LeaseDecision {
+/// Decides whether the candidate `identity` can acquire or renew the Lease, which it has seen `unchanged_for` so long.
+/// `now` is only written. Pure.
+pub fn decide(
+    lease: Option<&LeaseSpec>,
+    identity: &str,
+    unchanged_for: Duration,
+    now: Timestamp,
+) -> LeaseDecision {
     let seconds = i32::try_from(LEASE_DURATION.as_secs()).unwrap_or(i32::MAX);
     let held_by_us = lease.and_then(|it| it.holder_identity.as_deref()) == Some(identity);
-    let renewed = lease.and_then(|it| it.renew_time.as_ref());
-    let expires = renewed.and_then(|renewed| {
-        let seconds = lease
-            .and_then(|it| it.lease_duration_seconds)
-            .unwrap_or(seconds);
-        renewed
-            .0
-            .checked_add(jiff::SignedDuration::from_secs(seconds.into()))
-            .ok()
-    });
+    let duration = lease.and_then(|it| u64::try_from(it.lease_duration_seconds?).ok());
+    let duration = duration.map_or(LEASE_DURATION, Duration::from_secs);
     let is_held = lease
         .and_then(|it| it.holder_identity.as_deref())
         .is_some_and(|holder| !holder.is_empty());
-    if is_held && !held_by_us && expires.is_some_and(|expires| now < expires) {
+    if is_held && !held_by_us && unchanged_for < duration {
         return LeaseDecision::Wait;
     }
     let transitions = lease.and_then(|it| it.lease_transitions).unwrap_or(0);
@@ -76,13 +92,22 @@ impl LeaderElector {
             leases: kube::Api::namespaced(client, namespace),
             namespace: namespace.to_owned(),
             identity,
+            observed: Mutex::new(Observed {
+                version: None,
+                unchanged_since: Instant::now(),
+                renewed_at: Instant::now(),
+            }),
         }
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub async fn acquire(&self) {
         let mut logged = String::new();
         loop {
-            let reason = match self.try_acquire().await {
+            let reason = match self.attempt().await {
                 Ok(true) => return,
                 Ok(false) => "another operator holds it".to_owned(),
                 Err(failure) => failure.to_string(),
@@ -102,19 +127,26 @@ impl LeaderElector {
 
     /// Renews the Lease. Returns when it is lost.
     pub async fn hold(&self) {
-        let mut renewed = Instant::now();
-        while renewed.elapsed() < LEASE_DURATION {
-            sleep(RENEW_INTERVAL).await;
-            match self.try_acquire().await {
-                Ok(true) => renewed = Instant::now(),
-                Ok(false) => return,
-                Err(failure) => warn!(%failure, "lease not renewed, retrying"),
+        loop {
+            let deadline = self.observed().renewed_at + RENEW_DEADLINE;
+            let renewal = async {
+                sleep(RENEW_INTERVAL).await;
+                self.attempt().await
+            };
+            match timeout_at(deadline, renewal).await {
+                Ok(Ok(true)) => {}
+                Ok(Err(failure)) => warn!(%failure, "lease not renewed, retrying"),
+                Ok(Ok(false)) | Err(_) => return,
             }
         }
     }
 
     /// Clears the holder, so that the next candidate does not wait until the Lease expires.
     pub async fn release(&self) {
+        let _ = timeout(ATTEMPT_TIMEOUT, self.clear_holder()).await;
+    }
+
+    async fn clear_holder(&self) {
         let Ok(mut lease) = self.leases.get(LEASE_NAME).await else {
             return;
         };
@@ -128,10 +160,33 @@ impl LeaderElector {
         }
     }
 
+    /// Whether this candidate holds the Lease now.
+    async fn attempt(&self) -> anyhow::Result<bool> {
+        let began = Instant::now();
+        let is_held = timeout(ATTEMPT_TIMEOUT, self.try_acquire()).await??;
+        if is_held {
+            self.observed().renewed_at = began;
+        }
+        Ok(is_held)
+    }
+
+    fn unchanged_for(&self, lease: Option<&Lease>) -> Duration {
+        let version = lease.and_then(|lease| lease.metadata.resource_version.clone());
+        let mut observed = self.observed();
+        if observed.version != version {
+            observed.version = version;
+            observed.unchanged_since = Instant::now();
+        }
+        observed.unchanged_since.elapsed()
+    }
+
     async fn try_acquire(&self) -> Result<bool, kube::Error> {
         let known = self.leases.get_opt(LEASE_NAME).await?;
         let spec = known.as_ref().and_then(|lease| lease.spec.as_ref());
-        let LeaseDecision::Acquire(spec) = decide(spec, &self.identity, Timestamp::now()) else {
+        let unchanged_for = self.unchanged_for(known.as_ref());
+        let LeaseDecision::Acquire(spec) =
+            decide(spec, &self.identity, unchanged_for, Timestamp::now())
+        else {
             return Ok(false);
         };
         let params = PostParams::default();
@@ -186,25 +241,45 @@ mod tests {
 
     #[test]
     fn a_free_own_or_expired_lease_is_acquired() {
-        let can_acquire = |lease: Option<LeaseSpec>, now| {
-            matches!(
-                decide(lease.as_ref(), "us", at(now)),
-                LeaseDecision::Acquire(_)
-            )
-        };
-        assert!(can_acquire(None, 100));
-        assert!(can_acquire(Some(lease_of("us", 0)), 100));
-        assert!(can_acquire(Some(lease_of("", 99)), 100));
-        assert!(can_acquire(Some(lease_of("them", 84)), 100));
-        assert!(!can_acquire(Some(lease_of("them", 86)), 100));
+        assert!(can_acquire(None, 0));
+        assert!(can_acquire(Some(&lease_of("us", 0)), 0));
+        assert!(can_acquire(Some(&lease_of("", 99)), 0));
+        assert!(can_acquire(Some(&lease_of("them", 84)), 16));
+        assert!(!can_acquire(Some(&lease_of("them", 86)), 14));
+    }
+
+    fn can_acquire(lease: Option<&LeaseSpec>, unchanged_seconds: u64) -> bool {
+        let unchanged_for = Duration::from_secs(unchanged_seconds);
+        decide(lease, "us", unchanged_for, at(100)) != LeaseDecision::Wait
+    }
+
+    #[test]
+    fn the_clock_of_the_holder_does_not_matter() {
+        assert!(!can_acquire(Some(&lease_of("them", 0)), 3), "it is behind");
+        assert!(
+            can_acquire(Some(&lease_of("them", 9000)), 15),
+            "it is ahead"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_whose_requests_hang_stops_before_its_lease_expires() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("http://{}", silent.local_addr().expect("an address"));
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let config = kube::Config::new(url.parse().expect("a URL"));
+        let client = kube::Client::try_from(config).expect("a client");
+        let elector = LeaderElector::new(client, "streams", "us".to_owned());
+        assert!(timeout(LEASE_DURATION, elector.hold()).await.is_ok());
     }
 
     #[test]
     fn a_renewal_is_no_transition() {
-        let transitions = |holder| match decide(Some(&lease_of(holder, 0)), "us", at(100)) {
-            LeaseDecision::Acquire(spec) => spec.lease_transitions,
-            LeaseDecision::Wait => None,
-        };
+        let transitions =
+            |holder| match decide(Some(&lease_of(holder, 0)), "us", LEASE_DURATION, at(100)) {
+                LeaseDecision::Acquire(spec) => spec.lease_transitions,
+                LeaseDecision::Wait => None,
+            };
         assert_eq!(transitions("us"), Some(4));
         assert_eq!(transitions("them"), Some(5));
     }

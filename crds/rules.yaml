@@ -103,8 +103,8 @@
 - {kind: ShardPool, spec: {minReplicas: 3, maxReplicas: 2}, refused: minReplicas must not be greater than maxReplicas}
 - {kind: ShardPool, spec: {shardsPerPod: 1001}, refused: shardsPerPod must be between 1 and 1000}
 - {kind: ShardPool, old: {storage: {size: 10Gi}}, spec: {storage: {size: 20Gi}}}
-- {kind: ShardPool, old: {storage: {size: 10Gi}}, spec: {storage: {size: 5Gi}}, refused: "storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream"}
-- {kind: ShardPool, old: {storage: {size: 20Gi}}, spec: {}, refused: "storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream"}
+- {kind: ShardPool, old: {storage: {size: 10Gi}}, spec: {storage: {size: 5Gi}}}
+- {kind: ShardPool, old: {storage: {size: 20Gi}}, spec: {}}
 - {kind: ShardPool, old: {storage: {storageClassName: a}}, spec: {storage: {storageClassName: b}}, refused: "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream"}
 - {kind: ShardPool, old: {}, spec: {storage: {storageClassName: b}}, refused: "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream"}
 - kind: ShardPool

@@ -206,6 +206,9 @@ internalTls:
 pool:
   # Create the pool.
   create: true
+  # Deny the deletion of any ShardPool of the namespace that streams use, with a ValidatingAdmissionPolicy. It needs cluster-wide
+  # permissions. null: as crds.upgrade.
+  admissionPolicy: null
   # Name of the ShardPool.
   name: shared
   # Fixed number of pods. null: the number follows the shards, between minReplicas and maxReplicas.
@@ -217,7 +220,7 @@ pool:
   # Replicas of open shards for each pod. More open shards require more pods. Closed shards count only by their bytes.
   shardsPerPod: 100
   storage:
-    # Size of each pod's volume. Use at least 1Gi. It can be increased later, but not decreased. PRODUCTION: see "Size a volume"
+    # Size of each pod's volume. Use at least 1Gi. Existing volumes grow with it, but never shrink. PRODUCTION: see "Size a volume"
     # in docs/storage.md.
     size: 10Gi
     # Storage class of the volumes. Defaults to that of the cluster. PRODUCTION: a class with local disks or fast network disks,

@@ -4,10 +4,10 @@
 //! Kubernetes does not know, and `nullable`, because the API server prunes `null` values.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
+use kube::{CustomResourceExt, ResourceExt as _};
 use serde_json::{Map, Value};
 
-use crate::{DataStream, Pipe, Reshard, Shard, ShardPool, StreamConsumer};
+use crate::{DataStream, Pipe, Reshard, Shard, ShardPool, StreamConsumer, labels};
 
 /// The definitions of all kinds.
 pub fn all() -> Vec<CustomResourceDefinition> {
@@ -24,7 +24,11 @@ pub fn all() -> Vec<CustomResourceDefinition> {
     .collect()
 }
 
-fn for_kubernetes(definition: CustomResourceDefinition) -> CustomResourceDefinition {
+fn for_kubernetes(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {
+    // Whoever installs the definition, the upgrade Job of an older release then leaves it alone.
+    let release = env!("CARGO_PKG_VERSION").to_owned();
+    let annotations = definition.annotations_mut();
+    annotations.insert(labels::VERSION.to_owned(), release);
     let mut value = serde_json::to_value(definition).expect("a definition is JSON");
     if let Some(versions) = value
         .pointer_mut("/spec/versions")

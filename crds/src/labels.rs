@@ -14,6 +14,10 @@ pub const CREDENTIALS: &str = "anabranch.dev/credentials";
 pub const INTERNAL: &str = "anabranch.dev/internal";
 /// Annotation of a `DataStream`: the value `"true"` pauses autoscaling.
 pub const AUTOSCALING_PAUSED: &str = "anabranch.dev/autoscaling-paused";
+/// Annotation of a `ShardPool`: with the value `"true"`, the operator leaves its pods, volumes and placement as they are.
+pub const RECONCILIATION_PAUSED: &str = "anabranch.dev/reconciliation-paused";
+/// Annotation of a CRD: the release that it comes from.
+pub const VERSION: &str = "anabranch.dev/version";
 /// Annotation of a `Shard`: the UID of the `DataStream` object that it was created for. A new `DataStream` with the same name has
 /// another UID, and adopts the shard only if the shard's log is still on its pods.
 pub const MADE_FOR: &str = "anabranch.dev/made-for";

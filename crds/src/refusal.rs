@@ -49,9 +49,6 @@ pub const RESOURCE_POLICY: &str =
 pub const ENCRYPTION_KEY: &str = "encryption.keyId must be the name of a key in the key file or Secret, with 1 to 2048 characters";
 /// `storage.size` of shard pods.
 pub const STORAGE_SIZE: &str = "storage.size must be a quantity greater than 0: for example 20Gi";
-/// `storage.size` of shard pods, decreased.
-pub const STORAGE_SHRINKS: &str =
-    "storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream";
 /// `storage.storageClassName` of shard pods, changed.
 pub const STORAGE_CLASS_IS_IMMUTABLE: &str = "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream";
 /// A quantity of `resources`.

@@ -2,10 +2,13 @@
 //!
 //! A pool defines where shards run. It never names a stream.
 
+mod set_name;
 mod status;
 
 use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use set_name::{SET_NAME_LEN_MAX, set_name};
 pub use status::ShardPoolStatus;
 
 use crate::pod_template::PodTemplate;
@@ -87,9 +90,21 @@ pub struct ShardPoolSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 1000").message(refusal::POOL_REPLICAS))]
     pub max_replicas: Option<u32>,
+    /// Whether a `PodDisruptionBudget` limits evictions. Defaults to `Enabled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disruption_budget: Option<DisruptionBudget>,
     /// Storage, resources and scheduling of the pods.
     #[serde(flatten)]
     pub pods: PodTemplate,
+}
+
+/// Whether evictions of shard pods are limited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum DisruptionBudget {
+    /// One pod at a time, and only while every replicated shard keeps a caught-up majority without it.
+    Enabled,
+    /// Any number of pods. Shards can be unavailable during a drain.
+    Disabled,
 }
 
 impl ShardPoolSpec {
@@ -130,7 +145,7 @@ mod tests {
                 replicas,
                 min_replicas,
                 max_replicas,
-                pods: PodTemplate::default(),
+                ..ShardPoolSpec::default()
             };
             assert_eq!(spec.bounds(), bounds);
         }

@@ -32,20 +32,20 @@ impl ApplyCache {
     }
 
     /// Writes `object` with server-side apply if that is due. `generation` is the object's last known generation, and `None`
-    /// if the caller does not know it.
+    /// if the caller does not know it. Returns whether the object was sent.
     pub async fn apply(
         &self,
         (client, namespace): (&kube::Client, &str),
         field_manager: &str,
         object: &Value,
         generation: Option<i64>,
-    ) -> Result<(), kube::Error> {
+    ) -> Result<bool, kube::Error> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let (api_version, kind) = (text(&object["apiVersion"]), text(&object["kind"]));
         let name = text(&object["metadata"]["name"]);
         let key = format!("{kind} {name}");
         if !self.is_due(&key, object, generation) {
-            return Ok(());
+            return Ok(false);
         }
         let (group, version) = api_version.split_once('/').unwrap_or(("", &api_version));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind));
@@ -55,7 +55,7 @@ impl ApplyCache {
         let applied = api.patch(&name, &params, &Patch::Apply(object)).await?;
         let applied = applied.metadata.generation.filter(|_| generation.is_some());
         self.record(&key, object, applied);
-        Ok(())
+        Ok(true)
     }
 
     /// Records that the object was applied.

@@ -4,20 +4,19 @@
 //! changed. Otherwise a rollback, or two versions side by side, would drop fields of stored objects.
 
 use anabranch_crds::definitions;
+use anabranch_crds::labels::VERSION;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use tracing::info;
 
-/// Annotation with the release that a definition comes from.
-const VERSION: &str = "anabranch.dev/version";
 const FIELD_MANAGER: &str = "anabranch-crds";
 
 /// Applies every definition, except those from a newer release.
 pub async fn apply(client: kube::Client) -> Result<(), kube::Error> {
     let api: kube::Api<CustomResourceDefinition> = kube::Api::all(client);
     let version = env!("CARGO_PKG_VERSION");
-    for mut definition in definitions::all() {
+    for definition in definitions::all() {
         let name = definition.name_any();
         let known = api.get_opt(&name).await?;
         let installed_version = known.as_ref().and_then(|it| it.annotations().get(VERSION));
@@ -28,9 +27,6 @@ pub async fn apply(client: kube::Client) -> Result<(), kube::Error> {
             );
             continue;
         }
-        definition
-            .annotations_mut()
-            .insert(VERSION.to_owned(), version.to_owned());
         let params = PatchParams::apply(FIELD_MANAGER).force();
         api.patch(&name, &params, &Patch::Apply(&definition))
             .await?;

@@ -4,6 +4,7 @@
 //!  streams      DataStream ─► stream UID, Shards, Reshards, conditions
 //!  pools        ShardPool  ─► StatefulSet, Service, PodDisruptionBudget, NetworkPolicy, conditions
 //!               Shard      ─► the pods that hold its replicas (pools::placement)
+//!               Pod        ─► restarts for a new template (rollouts)
 //!  replicas     Shard      ─► voters of the shard's Raft group, on those pods
 //!  health       shard pods ─► reachable and caught-up voters of each shard, for all controllers
 //!  autoscaling  load       ─► Reshard, status.autoscaling of the DataStream
@@ -27,6 +28,7 @@ mod consumers;
 pub mod definitions;
 mod disks;
 pub mod events;
+pub mod failures;
 pub mod health;
 pub mod installations;
 pub mod leader_election;
@@ -35,8 +37,10 @@ pub mod namespace;
 pub mod options;
 pub mod pipes;
 pub mod pools;
+mod removal;
 pub mod replicas;
 pub mod resources;
+mod rollouts;
 mod run;
 pub mod streams;
 mod write_rates;

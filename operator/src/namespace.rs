@@ -4,7 +4,7 @@
 //! tasks is running.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anabranch_catalog::autoscaler::ConsumerLags;
 use anabranch_catalog::{Catalog, Executor, Reconciler, StreamChange, stream_changes};
@@ -31,16 +31,20 @@ use crate::autoscaling::{Autoscaling, Prometheus, StatusCache};
 use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
+use crate::failures::Failures;
 use crate::health::HealthMonitor;
 use crate::installations::Settings;
 use crate::metrics::Metrics;
 use crate::pipes::PipeController;
 use crate::pools::{self, PoolController};
+use crate::removal::Removal;
 use crate::replicas::ReplicaController;
 use crate::streams::{self, StreamController};
 
 /// Interval between reconciles without a change of the custom resources. Pods change without one.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
+/// The same during a rollout.
+const ROLLOUT_INTERVAL: Duration = Duration::from_secs(1);
 /// Changes within this time are reconciled together.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
@@ -110,6 +114,15 @@ impl Tasks {
         (status, for_scaling)
     }
 
+    fn run_stream_tasks(&self, reconciler: Reconciler, failures: &Arc<Failures>) {
+        let failures = Arc::clone(failures);
+        let reconciler = reconciler.on_failure(move |stream, error| {
+            let work = "creating, resharding or deleting shards";
+            failures.record(Some(stream.as_str()), work, error, Instant::now());
+        });
+        self.spawn(reconciler.run(self.shutdown.clone()));
+    }
+
     async fn stop(self) {
         self.shutdown.cancel();
         self.tracker.close();
@@ -121,10 +134,21 @@ impl Namespace {
     /// Runs the controllers until `shutdown`, and waits for their tasks.
     pub async fn run(&self, shutdown: &CancellationToken) -> anyhow::Result<()> {
         let tasks = Tasks::new(shutdown);
-        let controllers = Box::pin(self.run_controllers(&tasks));
-        let result = shutdown.run_until_cancelled(controllers).await;
+        let removal = Removal {
+            client: &self.process.client,
+            namespace: &self.name,
+            operator_namespace: &self.process.options.namespace,
+        };
+        let result = tokio::select! {
+            result = Box::pin(self.run_controllers(&tasks)) => result,
+            () = shutdown.cancelled() => Ok(()),
+            () = removal.until_terminating() => Ok(()),
+        };
         tasks.stop().await;
-        result.unwrap_or(Ok(()))
+        result?;
+        removal.release_if_removed().await;
+        shutdown.cancelled().await;
+        Ok(())
     }
 
     async fn run_controllers(&self, tasks: &Tasks) -> anyhow::Result<()> {
@@ -178,14 +202,16 @@ impl Namespace {
             settings.leadership_delay(),
         );
         tasks.spawn(replicas.run());
-        tasks.spawn(Reconciler::new(executor, guarded).run(tasks.shutdown.clone()));
+        let failures = Arc::new(Failures::default());
+        tasks.run_stream_tasks(Reconciler::new(executor, guarded), &failures);
         let pools = PoolController::new(
             client.clone(),
             self.name.clone(),
             Arc::clone(&catalog),
             settings.shard_pods(&self.name, &options.namespace),
             events.clone(),
-            Arc::clone(&disks),
+            (Arc::clone(&disks), Arc::clone(&health), Arc::clone(&remote)),
+            Arc::clone(&failures),
             settings.pool_timeouts(),
             metrics.pools.clone(),
         );
@@ -216,18 +242,24 @@ impl Namespace {
             autoscaling_reports,
             consumer_lags,
             events,
+            failures,
             apply_cache: ApplyCache::default(),
         };
         let mut versions = catalog.subscribe();
         let mut pool_conditions = None;
         loop {
             versions.mark_unchanged();
-            restore_shards(&catalog, &streams.events).await;
+            restore_shards(&catalog, &streams).await;
             let decisions = streams::reconcile(&streams, pool_conditions.as_ref()).await;
             pool_conditions = pools::reconcile(&pools, &decisions.placements).await;
             streams::write_statuses(&streams, decisions, pool_conditions.as_ref()).await;
             metrics.reconciles.inc();
-            let _ = timeout(RECONCILE_INTERVAL, versions.changed()).await;
+            let interval = if pools.is_rolling_out() {
+                ROLLOUT_INTERVAL
+            } else {
+                RECONCILE_INTERVAL
+            };
+            let _ = timeout(interval, versions.changed()).await;
             tokio::time::sleep(DEBOUNCE).await;
         }
     }
@@ -274,11 +306,13 @@ fn guarded_clock() -> Arc<dyn Clock> {
 }
 
 /// Recreates deleted `Shard` objects that their stream still needs, and reports them in an event on the `DataStream`.
-async fn restore_shards(catalog: &KubernetesCatalog, events: &EventRecorder) {
+async fn restore_shards(catalog: &KubernetesCatalog, streams: &StreamController) {
     let restored = match catalog.restore_shards().await {
         Ok(restored) => restored,
         Err(failure) => {
             warn!(%failure, "restore of shards failed, retrying");
+            let (work, now) = ("restoring deleted Shard objects", Instant::now());
+            streams.failures.record(None, work, &failure, now);
             return;
         }
     };
@@ -294,7 +328,7 @@ async fn restore_shards(catalog: &KubernetesCatalog, events: &EventRecorder) {
             ),
         };
         if let Some(object) = catalog.object(&stream) {
-            events.emit(&object.object_ref(&()), message);
+            streams.events.emit(&object.object_ref(&()), message);
         }
     }
 }

@@ -52,12 +52,43 @@ def test_installs_upgrades_and_leaves_what_holds_data(kubectl):
     with pytest.raises(KubectlError, match="NotFound"):
         kubectl.get("deployment", "anabranch-gateway", f"--namespace={NAMESPACE}")
     assert kubectl.get("shardpool", "shared", f"--namespace={NAMESPACE}")["metadata"]["uid"] == pool["metadata"]["uid"]
-    assert kubectl.get("crd", "datastreams.anabranch.dev")
+    assert "anabranch.dev/version" in kubectl.get("crd", "datastreams.anabranch.dev")["metadata"]["annotations"]
+    shard_pod = f"--as=system:serviceaccount:{NAMESPACE}:anabranch-shard"
+    assert kubectl.get("serviceaccount", "anabranch-shard", f"--namespace={NAMESPACE}")
+    assert kubectl("auth", "can-i", "watch", "endpointslices", shard_pod, f"--namespace={NAMESPACE}").strip() == "yes"
 
     helm(kubectl, "install", "anabranch", CHART)
     after = kubectl.get("secret", "anabranch-credentials", f"--namespace={NAMESPACE}")
     assert after["data"] == key["data"], "programs know the key: it comes back with the release"
     helm(kubectl, "uninstall", "anabranch")
+
+
+def test_a_pool_that_streams_use_is_not_deleted(kubectl):
+    helm(kubectl, "install", "anabranch", CHART)
+    pool = ("shardpool", "shared", f"--namespace={NAMESPACE}")
+
+    def is_denied(*more: str) -> bool:
+        try:
+            kubectl("delete", *pool, "--dry-run=server", *more)
+        except KubectlError as error:
+            assert "streams use this ShardPool" in str(error)
+            return True
+        return False
+
+    def set_streams(count: int) -> None:
+        kubectl("patch", *pool, "--subresource=status", "--type=merge", f'--patch={{"status":{{"streams":{count}}}}}')
+
+    try:
+        set_streams(1)
+        kubectl.until("the policy is in effect", is_denied, 30)
+        assert not is_denied("--as=system:serviceaccount:kube-system:generic-garbage-collector")
+        kubectl("annotate", *pool, "anabranch.dev/allow-deletion=true")
+        assert not is_denied()
+        kubectl("annotate", *pool, "anabranch.dev/allow-deletion-")
+        set_streams(0)
+        assert not is_denied()
+    finally:
+        helm(kubectl, "uninstall", "anabranch")
 
 
 def test_an_operator_elsewhere_may_do_here_what_it_was_granted_and_nothing_in_other_namespaces(kubectl):

@@ -55,9 +55,9 @@ only after all pods have been replaced. When the chart is rendered without a clu
 {{- if eq (dig "metadata" "labels" "app.kubernetes.io/component" "" .) "shard" -}}
 {{- $isSaid := has "--internal-tls-mode=permissive" (index .spec.template.spec.containers 0).args -}}
 {{- $isSeen := eq (int (dig "status" "observedGeneration" 0 .)) (int .metadata.generation) -}}
-{{- $isDone := eq (dig "status" "currentRevision" "" .) (dig "status" "updateRevision" "" .) -}}
+{{- $isDone := and (eq (int (dig "status" "updatedReplicas" 0 .)) (int .spec.replicas)) (eq (int (dig "status" "readyReplicas" 0 .)) (int .spec.replicas)) -}}
 {{- if not (and $isSaid $isSeen $isDone) -}}
-{{- fail (printf "internalTls cannot change to %s yet, because some pods of StatefulSet %s are not Permissive. Wait for `kubectl rollout status -n %s statefulset/%s`" $wanted .metadata.name $.Release.Namespace .metadata.name) -}}
+{{- fail (printf "internalTls cannot change to %s yet, because some pods of StatefulSet %s are not Permissive. Wait for `kubectl wait -n %s shardpools --all --for=condition=Progressing=False --timeout=30m`" $wanted .metadata.name $.Release.Namespace) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -30,6 +30,8 @@ pub enum ConditionType {
     DataLost,
     /// All windows of the autoscaler's schedule are valid. Only a stream with a schedule has this condition.
     ScheduleValid,
+    /// The operator applies the spec. False if it fails, if a rollout is blocked, or if it is paused.
+    Reconciled,
     /// A type written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

@@ -52,7 +52,7 @@ pub enum Reason {
     DiskLost,
     /// The request was refused: the message says why.
     Refused,
-    /// A pipe is paused.
+    /// A pipe, or the reconciliation of a pool, is paused.
     Paused,
     /// A pipe cannot run: the message says what is missing.
     NotRunning,
@@ -60,6 +60,14 @@ pub enum Reason {
     TargetUnavailable,
     /// The target of a pipe refuses a record.
     RecordRefused,
+    /// The operator restarts the pods of a pool, one at a time, for a new pod template.
+    RollingOut,
+    /// A rollout cannot continue: the message says what it waits for.
+    RolloutBlocked,
+    /// A step of the operator fails, and is retried: the message has the error.
+    ReconcileFailed,
+    /// A shard of the pool has a voter that is down or behind.
+    UnderReplicated,
     /// A reason written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

@@ -13,18 +13,14 @@ use crate::refusal;
         .message(refusal::STORAGE_CLASS_IS_IMMUTABLE)
 )]
 pub struct Storage {
-    /// Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. It can be
-    /// increased if the storage class allows volume expansion, but not decreased.
+    /// Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. A larger
+    /// size expands the volumes, if the storage class allows it. A smaller size applies only to new volumes.
     #[serde(default = "Storage::default_size")]
     #[schemars(length(max = 32))]
     // The store needs a reserve of 128 MiB to free space on a full disk, and the reserve is at most a quarter of the file
     // system. That makes 512 MiB, without the overhead of the file system and any space for records. Released manifests
     // may ask for less, so the rule allows it.
-    #[x_kube(
-        validation = Rule::new("isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0").message(refusal::STORAGE_SIZE),
-        validation = Rule::new("!isQuantity(self) || !isQuantity(oldSelf) || quantity(self).compareTo(quantity(oldSelf)) >= 0")
-            .message(refusal::STORAGE_SHRINKS)
-    )]
+    #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0").message(refusal::STORAGE_SIZE))]
     pub size: String,
     /// Storage class of the volume. Defaults to the cluster's default class. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]

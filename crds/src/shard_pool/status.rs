@@ -29,6 +29,9 @@ pub struct ShardPoolStatus {
     /// Number of streams that use the pool.
     #[serde(default)]
     pub streams: u32,
+    /// Image of all pods. It changes when a rollout is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// Label selector of the pods, for the `scale` subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,

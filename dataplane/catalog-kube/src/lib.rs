@@ -524,7 +524,7 @@ impl Catalog for KubernetesCatalog {
     /// Without a pool for new streams, each gets new pods.
     fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
         let pool = self.shared.config.new_streams.pool.as_deref();
-        pool.is_some_and(|pool| pod.stateful_set().strip_suffix("-shards") == Some(pool))
+        pool.is_some_and(|pool| pod.stateful_set() == anabranch_crds::shard_pool::set_name(pool))
     }
 
     fn limits_of(&self, stream: &Stream) -> ShardLimits {

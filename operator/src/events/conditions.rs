@@ -47,9 +47,11 @@ fn severity(condition: &Condition) -> Severity {
         Reason::Creating | Reason::Deleting | Reason::GrowingVolumes | Reason::Adopting
     );
     let is_good = match condition.kind {
-        Type::Ready | Type::Valid | Type::MetricsAvailable | Type::ScheduleValid => {
-            ConditionStatus::True
-        }
+        Type::Ready
+        | Type::Valid
+        | Type::MetricsAvailable
+        | Type::ScheduleValid
+        | Type::Reconciled => ConditionStatus::True,
         Type::Progressing | Type::Unrecognised => return Severity::Normal,
         Type::Degraded
         | Type::ScalingLimited

@@ -15,5 +15,6 @@ mod plan;
 mod reconcile;
 mod settings;
 
+pub(crate) use observe::CONFIG_MAP_NAME;
 pub use reconcile::{InstallationMetrics, run};
 pub use settings::Settings;

@@ -9,7 +9,7 @@ use kube::{Resource as _, ResourceExt as _};
 use tokio::sync::watch;
 
 /// Fixed, so that the operator needs permission only for `ConfigMap`s with this name.
-const CONFIG_MAP_NAME: &str = "anabranch-installation";
+pub(crate) const CONFIG_MAP_NAME: &str = "anabranch-installation";
 
 /// The `ConfigMap` of one installation.
 #[derive(Debug, Clone, PartialEq)]

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog_kube::follow_all;
-use anabranch_crds::Pipe;
+use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason, find, record};
 use anabranch_crds::desired_pipe::function_object_name;
+use anabranch_crds::{Pipe, Time};
+use anabranch_process::{Clock as _, SystemClock};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt as _;
@@ -90,7 +92,9 @@ impl PipeController {
         loop {
             let current = pipes.borrow_and_update().clone();
             for pipe in &current {
-                if let Err(error) = self.reconcile_pipe(pipe).await {
+                let error = self.reconcile_pipe(pipe).await.err();
+                let status_error = self.write_reconciled(pipe, error.as_ref()).await.err();
+                if let Some(error) = error.or(status_error) {
                     warn!(pipe = pipe.name_any(), %error, "reconcile of pipe failed, retrying");
                 }
             }
@@ -117,6 +121,39 @@ impl PipeController {
         let lag = self.lags.of_pipe(&pipe.spec.stream, &pipe.name_any());
         if lag.is_some() && lag != pipe.status.as_ref().and_then(|it| it.lag.clone()) {
             let body = Patch::Merge(json!({ "status": { "lag": lag } }));
+            let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
+            pipes.patch_status(&pipe.name_any(), &params, &body).await?;
+        }
+        Ok(())
+    }
+
+    /// The worker writes the other conditions. A pipe gets this one with its first error.
+    async fn write_reconciled(
+        &self,
+        pipe: &Pipe,
+        error: Option<&kube::Error>,
+    ) -> Result<(), kube::Error> {
+        let kind = ConditionType::Reconciled;
+        let previous = pipe.status.as_ref().map_or(&[][..], |it| &it.conditions);
+        let update = match error {
+            Some(error) => {
+                ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, error.to_string())
+            }
+            None if find(previous, kind).is_none() => return Ok(()),
+            None => {
+                ConditionUpdate::holds(kind, Reason::AsExpected, "no step of the operator fails")
+            }
+        };
+        let Ok(now) = Time::from_millis(SystemClock.now().as_millis()) else {
+            return Ok(());
+        };
+        let mut conditions = previous.to_vec();
+        record(&mut conditions, update, pipe.metadata.generation, now);
+        if conditions != previous {
+            let body = Patch::Merge(json!({
+                "metadata": { "resourceVersion": pipe.resource_version() },
+                "status": { "conditions": conditions },
+            }));
             let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }

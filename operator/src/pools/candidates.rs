@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
 use super::placement::{Candidate, PodHealth, Volume};
+use crate::resources::set_name;
 
 /// Since 1.35, Kubernetes copies this label from a node to its pods.
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -162,10 +163,9 @@ impl PodHealthTracker {
         let known = self.steady_since.keys().filter(|pool| !exists(pool));
         let removed: Vec<_> = known.cloned().collect();
         self.steady_since.retain(|pool, _| exists(pool));
-        self.lost_since.retain(|pod, _| {
-            let set = pod.stateful_set();
-            exists(set.strip_suffix("-shards").unwrap_or(set))
-        });
+        let sets: Vec<_> = removed.iter().map(|pool| set_name(pool)).collect();
+        self.lost_since
+            .retain(|pod, _| !sets.iter().any(|set| set == pod.stateful_set()));
         removed
     }
 }

@@ -1,4 +1,5 @@
-//! Controller for `ShardPool`: sizes the pool for its shards, assigns shards to pods, and expands volumes.
+//! Controller for `ShardPool`: sizes the pool for its shards, assigns shards to pods, expands volumes, and
+//! restarts pods for a new template.
 
 mod apply;
 mod candidates;
@@ -9,6 +10,7 @@ mod occupancy;
 pub mod placement;
 mod plan;
 mod reconcile;
+mod rollout;
 mod status;
 mod volumes;
 

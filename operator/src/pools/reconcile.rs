@@ -7,29 +7,33 @@ use std::time::{Duration, Instant};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_crds::condition::Condition;
-use anabranch_crds::{ShardPoolStatus, Time};
+use anabranch_crds::{Time, labels};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_process::{Clock as _, SystemClock};
+use anabranch_shard_api::RemoteShards;
+use anyhow::Context as _;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
+use serde_json::Value;
 use tracing::{info, warn};
 
 use super::candidates::{ObservedPods, PodHealthTracker};
 use super::free_capacity::FreeCapacity;
 use super::metrics::PoolMetrics;
 use super::observe::{ObservedPool, observe};
-use super::placement::PlacedShard;
 use super::plan::{Plan, candidate_count, current_pods, plan};
-use super::status::VolumeState;
+use super::status::{Outcome, VolumeState};
 use super::volumes::{VolumeExpansion, volume_expansion};
 use super::{apply, status, volumes};
 use crate::apply_cache::ApplyCache;
 use crate::disks::{DiskMonitor, DiskReport};
 use crate::events::{EventRecorder, condition_events};
-use crate::resources::{
-    ShardPodSettings, network_policy, pod_disruption_budget, service, set_name, stateful_set,
-};
+use crate::failures::Failures;
+use crate::health::HealthMonitor;
+use crate::resources::{ShardPodSettings, network_policy, service, set_name, stateful_set};
+use crate::rollouts::{RolloutTracker, stop_rolling_update};
 use crate::streams::PlacementSpec;
 
 const FIELD_MANAGER: &str = "anabranch-operator-pools";
@@ -54,12 +58,16 @@ pub struct PoolController {
     pub events: EventRecorder,
     pub apply_cache: ApplyCache,
     pub disks: Arc<DiskMonitor>,
+    pub health: Arc<HealthMonitor>,
+    pub remote: Arc<RemoteShards>,
+    pub failures: Arc<Failures>,
     pub timeouts: PoolTimeouts,
     pub metrics: PoolMetrics,
     pub free_capacity: Arc<FreeCapacity>,
     pod_health: Mutex<PodHealthTracker>,
     /// Pools whose last plan emptied pods.
     draining: Mutex<BTreeSet<String>>,
+    pub(super) rollouts: Mutex<RolloutTracker>,
 }
 
 impl PoolController {
@@ -70,7 +78,8 @@ impl PoolController {
         catalog: Arc<KubernetesCatalog>,
         pod_settings: ShardPodSettings,
         events: EventRecorder,
-        disks: Arc<DiskMonitor>,
+        (disks, health, remote): (Arc<DiskMonitor>, Arc<HealthMonitor>, Arc<RemoteShards>),
+        failures: Arc<Failures>,
         timeouts: PoolTimeouts,
         metrics: PoolMetrics,
     ) -> Self {
@@ -82,11 +91,15 @@ impl PoolController {
             events,
             apply_cache: ApplyCache::default(),
             disks,
+            health,
+            remote,
+            failures,
             timeouts,
             metrics,
             free_capacity: Arc::default(),
             pod_health: Mutex::default(),
             draining: Mutex::default(),
+            rollouts: Mutex::default(),
         }
     }
 
@@ -122,7 +135,18 @@ impl PoolController {
         plan
     }
 
-    fn api<T>(&self) -> kube::Api<T>
+    /// Applies an object of a pool if that is due. Returns whether it was sent.
+    pub(super) async fn apply(
+        &self,
+        object: &Value,
+        generation: Option<i64>,
+    ) -> Result<bool, kube::Error> {
+        let place = (&self.client, self.namespace.as_str());
+        let cache = &self.apply_cache;
+        cache.apply(place, FIELD_MANAGER, object, generation).await
+    }
+
+    pub(super) fn api<T>(&self) -> kube::Api<T>
     where
         T: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
@@ -152,6 +176,8 @@ pub async fn reconcile(
         Ok(observed) => observed,
         Err(failure) => {
             warn!(%failure, "list of pools failed, retrying");
+            let (work, now) = ("listing the pools", Instant::now());
+            pools.failures.record(None, work, &failure, now);
             return None;
         }
     };
@@ -162,12 +188,17 @@ pub async fn reconcile(
             continue;
         }
         let plan = pools.plan(&observed, disk_report.as_deref());
-        pools.metrics.count(&name, &plan.moves);
-        free_capacity.insert(name.clone(), plan.free_replicas);
-        let conditions = match reconcile_pool(pools, &observed, &plan, &snapshot).await {
-            Ok(status) => status.conditions,
+        let outcome = reconcile_pool(pools, &observed, &plan, &snapshot).await;
+        if outcome == Outcome::Paused {
+            free_capacity.insert(name.clone(), 0);
+        } else {
+            pools.metrics.count(&name, &plan.moves);
+            free_capacity.insert(name.clone(), plan.free_replicas);
+        }
+        let conditions = match write_status(pools, &observed, &plan, &outcome).await {
+            Ok(conditions) => conditions,
             Err(failure) => {
-                warn!(pool = name, %failure, "reconcile of pool failed, retrying");
+                warn!(pool = name, %failure, "status of pool not written, retrying");
                 let previous = observed.pool.status;
                 previous.map(|status| status.conditions).unwrap_or_default()
             }
@@ -175,6 +206,9 @@ pub async fn reconcile(
         all_conditions.insert(name, conditions);
     }
     pools.free_capacity.set(free_capacity);
+    pools
+        .rollouts()
+        .retain_pools(|pool| all_conditions.contains_key(pool));
     let pod_health = pools.pod_health.lock();
     let mut pod_health = pod_health.unwrap_or_else(PoisonError::into_inner);
     for deleted in pod_health.retain_pools(|pool| all_conditions.contains_key(pool)) {
@@ -192,46 +226,119 @@ async fn reconcile_pool(
     observed: &ObservedPool,
     plan: &Plan,
     snapshot: &Snapshot,
-) -> anyhow::Result<ShardPoolStatus> {
-    let pool = &observed.pool;
-    let volumes = expand_volumes(pools, observed).await?;
-    // The Service comes first: pods need it for their DNS names.
-    let tolerates_eviction = observed.shards.iter().all(PlacedShard::tolerates_eviction);
-    let mut objects = vec![
-        service(pool, pools.pod_settings.port),
-        pod_disruption_budget(pool, tolerates_eviction),
-    ];
-    if pools.pod_settings.network_policies {
-        objects.push(network_policy(pool, &pools.pod_settings));
+) -> Outcome {
+    let paused = observed.pool.annotations();
+    let paused = paused.get(labels::RECONCILIATION_PAUSED);
+    let applied = if paused.is_some_and(|it| it == "true") {
+        Ok(None)
+    } else {
+        apply_pool(pools, observed, plan, snapshot).await.map(Some)
+    };
+    // The budget follows the health of the pods also while the pool is paused or fails.
+    let applied_set = applied.as_ref().ok().and_then(|it| it.as_ref()?.1.as_ref());
+    let set = applied_set.or(observed.set.as_ref());
+    let rollout = pools
+        .roll_out(observed, plan, set, applied_set.is_some())
+        .await;
+    match (applied, rollout.context("rollout or disruption budget")) {
+        (Err(failure), _) | (_, Err(failure)) => {
+            let (pool, failure) = (observed.pool.name_any(), format!("{failure:#}"));
+            warn!(pool, failure, "reconcile of pool failed, retrying");
+            Outcome::Failed(failure)
+        }
+        (Ok(None), Ok(_)) => Outcome::Paused,
+        (Ok(Some((volumes, _))), Ok(rollout)) => Outcome::Applied {
+            volumes,
+            rollout,
+            image: pools.pod_settings.image.clone(),
+        },
     }
+}
+
+/// Applies the pool's objects, and assigns its shards. Returns the `StatefulSet`, unless it is being recreated.
+async fn apply_pool(
+    pools: &PoolController,
+    observed: &ObservedPool,
+    plan: &Plan,
+    snapshot: &Snapshot,
+) -> anyhow::Result<(VolumeState, Option<StatefulSet>)> {
+    let (pool, settings) = (&observed.pool, &pools.pod_settings);
+    let volumes = expand_volumes(pools, observed).await;
+    let volumes = volumes.context("expand the volumes")?;
+    // The Service comes first: pods need it for their DNS names.
+    let service_name = service_name(&pool.name_any(), observed.set.as_ref());
+    let mut service = service(pool, settings.port);
+    service["metadata"]["name"] = Value::from(service_name.as_str());
+    let applied = pools.apply(&service, None).await;
+    applied.context("apply the Service")?;
+    if settings.network_policies {
+        let applied = pools.apply(&network_policy(pool, settings), None).await;
+        applied.context("apply the NetworkPolicy")?;
+    }
+    let mut set = None;
     if volumes != VolumeState::RecreatingStatefulSet {
         let size = match &volumes {
             VolumeState::Refused { .. } => volumes::template_size(observed.set.as_ref()),
             _ => None,
         };
         let size = size.as_deref().unwrap_or(&pool.spec.pods.storage.size);
-        objects.push(stateful_set(pool, &pools.pod_settings, plan.pods, size));
+        let mut desired = stateful_set(pool, settings, plan.pods, size);
+        desired["spec"]["serviceName"] = Value::from(service_name);
+        let applied = apply_set(pools, observed, &desired).await;
+        set = Some(applied.context("apply the StatefulSet")?);
     }
-    for object in objects {
-        let is_set = object["kind"] == "StatefulSet";
-        let current = observed.set.as_ref().filter(|_| is_set);
-        let generation = current.and_then(|set| set.metadata.generation);
-        let objects = (&pools.client, pools.namespace.as_str());
-        let applying = pools
-            .apply_cache
-            .apply(objects, FIELD_MANAGER, &object, generation);
-        applying.await?;
+    let assigned = assign_pods(pools, snapshot, &plan.placements).await;
+    assigned.context("assign shards to pods")?;
+    Ok((volumes, set))
+}
+
+/// The name that the pool's `set` has for its Service: it is immutable. Otherwise that of the set, if it starts with a
+/// letter, as the name of a Service must.
+fn service_name(pool: &str, set: Option<&StatefulSet>) -> String {
+    if let Some(name) = set.and_then(|set| set.spec.service_name.clone()) {
+        return name;
     }
-    assign_pods(pools, snapshot, &plan.placements).await?;
+    let name = set_name(pool);
+    if name.starts_with(|first: char| first.is_ascii_lowercase()) {
+        name
+    } else {
+        format!("pool-{name}")
+    }
+}
+
+async fn apply_set(
+    pools: &PoolController,
+    observed: &ObservedPool,
+    desired: &Value,
+) -> Result<StatefulSet, kube::Error> {
+    let known = observed.set.as_ref();
+    if let Some(set) = known {
+        stop_rolling_update(&pools.api(), set).await?;
+    }
+    let generation = known.and_then(|set| set.metadata.generation);
+    let is_sent = pools.apply(desired, generation).await?;
+    match known {
+        Some(set) if !is_sent => Ok(set.clone()),
+        _ => pools.read_set(&set_name(&observed.pool.name_any())).await,
+    }
+}
+
+async fn write_status(
+    pools: &PoolController,
+    observed: &ObservedPool,
+    plan: &Plan,
+    outcome: &Outcome,
+) -> anyhow::Result<Vec<Condition>> {
+    let pool = &observed.pool;
     let now = Time::from_millis(SystemClock.now().as_millis())?;
-    let status = status::status(observed, plan, &volumes, now);
+    let status = status::status(observed, plan, outcome, now);
     let previous = pool.status.as_ref();
     let previous = previous.map_or(&[][..], |status| &status.conditions);
     apply::write_status(&pools.api(), pool, &status).await?;
     for message in condition_events(previous, &status.conditions) {
         pools.events.emit(&pool.object_ref(&()), message);
     }
-    Ok(status)
+    Ok(status.conditions)
 }
 
 /// Expands the pool's volumes to the requested size, if the API server accepts it.

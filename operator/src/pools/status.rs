@@ -1,13 +1,15 @@
 //! Builds the status of a `ShardPool`. Pure.
 
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason, find, record};
-use anabranch_crds::{ShardPoolStatus, Time};
+use anabranch_crds::shard_pool::SET_NAME_LEN_MAX;
+use anabranch_crds::{ShardPoolStatus, Time, labels};
 use anabranch_domain::PodName;
 use kube::ResourceExt as _;
 
 use super::observe::ObservedPool;
 use super::plan::{Moves, Plan};
-use crate::resources::selector_text;
+use crate::resources::{selector_text, set_name};
+use crate::rollouts::Rollout;
 
 pub(super) fn ready_pods(observed: &ObservedPool) -> u32 {
     let status = observed.set.as_ref().and_then(|set| set.status.as_ref());
@@ -29,7 +31,83 @@ pub(super) enum VolumeState {
     },
 }
 
-fn progressing(volumes: &VolumeState, moves: &Moves) -> ConditionUpdate {
+/// What a reconcile has done with a pool.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Applied {
+        volumes: VolumeState,
+        /// `None` if it is unknown at the moment.
+        rollout: Option<Rollout>,
+        /// Image of the pod template.
+        image: String,
+    },
+    Paused,
+    /// With the error.
+    Failed(String),
+}
+
+/// `None` leaves the condition as it is.
+fn reconciled(observed: &ObservedPool, outcome: &Outcome) -> Option<ConditionUpdate> {
+    let kind = ConditionType::Reconciled;
+    let pool = observed.pool.name_any();
+    let excess = set_name(&pool).len().saturating_sub(SET_NAME_LEN_MAX);
+    let (reason, text) = match outcome {
+        Outcome::Failed(error) => (Reason::ReconcileFailed, error.clone()),
+        Outcome::Paused => (
+            Reason::Paused,
+            format!(
+                "pods, volumes and placement do not change. To resume: kubectl annotate shardpool {pool} {}-",
+                labels::RECONCILIATION_PAUSED
+            ),
+        ),
+        Outcome::Applied { .. } if excess > 0 && observed.pods.is_empty() => (
+            Reason::ReconcileFailed,
+            format!(
+                "Kubernetes creates no pods, because the name is too long for their labels: use at most {} characters",
+                pool.len() - excess
+            ),
+        ),
+        Outcome::Applied { rollout, .. } => match rollout.as_ref()? {
+            Rollout::Blocked(text) => (
+                Reason::RolloutBlocked,
+                format!("the rollout is blocked: {text}"),
+            ),
+            Rollout::Complete | Rollout::Running(_) => {
+                let text = "no step of the operator fails";
+                return Some(ConditionUpdate::holds(kind, Reason::AsExpected, text));
+            }
+        },
+    };
+    Some(ConditionUpdate::does_not_hold(kind, reason, text))
+}
+
+/// `None` leaves the condition as it is, so that nobody takes an unknown rollout for a complete one.
+fn progressing(
+    observed: &ObservedPool,
+    outcome: &Outcome,
+    moves: &Moves,
+) -> Option<ConditionUpdate> {
+    let Outcome::Applied {
+        volumes, rollout, ..
+    } = outcome
+    else {
+        return None;
+    };
+    let status = observed.pool.status.as_ref();
+    let previous = status.and_then(|it| find(&it.conditions, ConditionType::Progressing));
+    let was_rolling_out = previous.is_some_and(|it| it.reason == Reason::RollingOut);
+    match rollout {
+        Some(Rollout::Running(text) | Rollout::Blocked(text)) => Some(ConditionUpdate::holds(
+            ConditionType::Progressing,
+            Reason::RollingOut,
+            format!("the pods get a new template: {text}"),
+        )),
+        None if was_rolling_out || *volumes != VolumeState::RecreatingStatefulSet => None,
+        Some(Rollout::Complete) | None => Some(other_progress(volumes, moves)),
+    }
+}
+
+fn other_progress(volumes: &VolumeState, moves: &Moves) -> ConditionUpdate {
     let kind = ConditionType::Progressing;
     match volumes {
         VolumeState::Expanding { claims } if !claims.is_empty() => ConditionUpdate::holds(
@@ -40,7 +118,7 @@ fn progressing(volumes: &VolumeState, moves: &Moves) -> ConditionUpdate {
         VolumeState::RecreatingStatefulSet => ConditionUpdate::holds(
             kind,
             Reason::GrowingVolumes,
-            "recreating the StatefulSet for larger volumes; its pods keep running",
+            "recreating the StatefulSet for another volume size; its pods keep running",
         ),
         _ if !moves.leaving_pods.is_empty() => {
             let pods = moves.leaving_pods.iter().map(PodName::as_str);
@@ -64,7 +142,7 @@ fn progressing(volumes: &VolumeState, moves: &Moves) -> ConditionUpdate {
     }
 }
 
-fn degraded(size: &str, volumes: &VolumeState, moves: &Moves) -> ConditionUpdate {
+fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> ConditionUpdate {
     let kind = ConditionType::Degraded;
     match volumes {
         _ if !moves.lost_pods.is_empty() => {
@@ -93,7 +171,7 @@ fn degraded(size: &str, volumes: &VolumeState, moves: &Moves) -> ConditionUpdate
                 ),
             )
         }
-        VolumeState::Refused { refusal } => ConditionUpdate::holds(
+        Some(VolumeState::Refused { refusal }) => ConditionUpdate::holds(
             kind,
             Reason::Refused,
             format!(
@@ -112,7 +190,7 @@ fn degraded(size: &str, volumes: &VolumeState, moves: &Moves) -> ConditionUpdate
 pub(super) fn status(
     observed: &ObservedPool,
     plan: &Plan,
-    volumes: &VolumeState,
+    outcome: &Outcome,
     now: Time,
 ) -> ShardPoolStatus {
     let ready = ready_pods(observed);
@@ -159,7 +237,21 @@ pub(super) fn status(
             ),
         )
     });
-    set_condition(progressing(volumes, &plan.moves));
+    let progressing = progressing(observed, outcome, &plan.moves);
+    for update in progressing.into_iter().chain(reconciled(observed, outcome)) {
+        set_condition(update);
+    }
+    let (volumes, image) = match outcome {
+        Outcome::Applied {
+            volumes,
+            rollout,
+            image,
+        } => {
+            let is_complete = *rollout == Some(Rollout::Complete);
+            (Some(volumes), is_complete.then(|| image.clone()))
+        }
+        Outcome::Paused | Outcome::Failed(_) => (None, None),
+    };
     let size = &observed.pool.spec.pods.storage.size;
     set_condition(degraded(size, volumes, &plan.moves));
     ShardPoolStatus {
@@ -169,6 +261,11 @@ pub(super) fn status(
         ready_pods: ready,
         shards: u32::try_from(observed.shards.len()).unwrap_or(u32::MAX),
         streams: observed.streams,
+        image: image.or(known.image),
         selector: Some(selector_text(&observed.pool.name_any())),
     }
 }
+
+#[cfg(test)]
+#[path = "status_test.rs"]
+mod tests;

@@ -9,6 +9,7 @@ mod pod_disruption_budget;
 mod service;
 mod stateful_set;
 
+pub use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
 use kube::ResourceExt as _;
 pub use network_policy::network_policy;
@@ -17,11 +18,6 @@ pub use pod_disruption_budget::pod_disruption_budget;
 use serde_json::{Value, json};
 pub use service::service;
 pub use stateful_set::{MountedTls, ShardPodSettings, stateful_set};
-
-/// Name of a pool's `StatefulSet`, and of the headless Service for its pods.
-pub fn set_name(pool: &str) -> String {
-    format!("{pool}-shards")
-}
 
 /// Labels that select a pool's pods.
 pub fn selector(pool: &str) -> Value {

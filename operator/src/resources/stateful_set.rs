@@ -51,8 +51,8 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 const KEYS_DIR: &str = "/etc/anabranch/encryption";
 const CERTIFICATES_DIR: &str = "/etc/anabranch/internal-tls";
 
-/// The `StatefulSet` with `replicas` pods. New volumes have the size `size`. Pods start in parallel and are updated one
-/// by one. Volumes are retained when pods or the set are deleted.
+/// The `StatefulSet` with `replicas` pods. New volumes have the size `size`. Pods start in parallel, and the operator
+/// restarts them for a new template. Volumes are retained when pods or the set are deleted.
 pub fn stateful_set(
     pool: &ShardPool,
     settings: &ShardPodSettings,
@@ -76,7 +76,7 @@ pub fn stateful_set(
             "serviceName": set_name(&name),
             "replicas": replicas,
             "podManagementPolicy": "Parallel",
-            "updateStrategy": { "type": "RollingUpdate" },
+            "updateStrategy": { "type": "OnDelete" },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "selector": { "matchLabels": selector(&name) },
             "template": pod_template(pool, settings),

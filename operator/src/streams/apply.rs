@@ -6,7 +6,7 @@ use std::time::Duration;
 use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find, record};
 use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_crds::{DataStream, ShardPool, ShardPoolSpec, Time, labels};
+use anabranch_crds::{DataStream, ShardPool, Time};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{ShardLogs as _, ShardTarget};
@@ -14,7 +14,6 @@ use futures_util::stream::{self, StreamExt as _};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{Patch, PatchParams};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -31,8 +30,6 @@ use crate::resources::{selector_text, set_name};
 const CONCURRENT_REQUESTS: usize = 8;
 /// A pod is unreachable if it does not answer within this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Field manager of the `ShardPool`s that this controller creates.
-const FIELD_MANAGER: &str = "anabranch-operator-streams";
 
 /// Creates the stream, or adopts the retained records of a deleted one. Returns the decision for the status.
 pub(super) async fn create_or_adopt(
@@ -107,7 +104,8 @@ async fn has_current_pods(
     ) else {
         return Ok(false);
     };
-    let is_own = object.spec.pool.is_none();
+    // A pool without an owner stays, also if it is the stream's own.
+    let is_own = object.spec.pool.is_none() && !pool.owner_references().is_empty();
     if (is_own && !is_owned(&pool.metadata, &object.metadata))
         || !is_owned(&set.metadata, &pool.metadata)
     {
@@ -127,44 +125,6 @@ async fn has_current_pods(
 fn is_owned(object: &ObjectMeta, owner: &ObjectMeta) -> bool {
     let mut owners = object.owner_references.iter().flatten();
     object.deletion_timestamp.is_none() && owners.any(|it| Some(&it.uid) == owner.uid.as_ref())
-}
-
-/// Applies the `ShardPool` of a stream that names no pool. Its pods come from `podTemplate`. Kubernetes deletes the
-/// pool with the stream, and its volumes stay. Returns the API server's message if it rejects the pool.
-pub(super) async fn apply_own_pool(
-    streams: &StreamController,
-    object: &DataStream,
-    exists: bool,
-) -> anyhow::Result<Option<String>> {
-    let api: kube::Api<ShardPool> =
-        kube::Api::namespaced(streams.client.clone(), &streams.namespace);
-    let name = object.name_any();
-    let spec = ShardPoolSpec {
-        pods: object.spec.pod_template.clone().unwrap_or_default(),
-        ..ShardPoolSpec::default()
-    };
-    let mut pool = serde_json::to_value(ShardPool::new(&name, spec))?;
-    pool["metadata"]["ownerReferences"] = json!([object.controller_owner_ref(&())]);
-    pool["metadata"]["labels"] = json!({
-        "app.kubernetes.io/name": "anabranch",
-        "app.kubernetes.io/managed-by": labels::MANAGED_BY,
-        labels::STREAM: name,
-    });
-    if let Some(fields) = pool.as_object_mut() {
-        fields.retain(|field, value| field != "status" && *value != Value::Null);
-    }
-    if exists && !streams.apply_cache.is_due(&name, &pool, None) {
-        return Ok(None);
-    }
-    let params = PatchParams::apply(FIELD_MANAGER).force();
-    match api.patch(&name, &params, &Patch::Apply(&pool)).await {
-        Ok(_) => streams.apply_cache.record(&name, &pool, None),
-        Err(kube::Error::Api(status)) if status.code == 422 => {
-            return Ok(Some(status.message.clone()));
-        }
-        Err(failure) => return Err(failure.into()),
-    }
-    Ok(None)
 }
 
 pub(super) async fn write_status(

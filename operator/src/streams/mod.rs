@@ -7,8 +7,10 @@
 mod adoption;
 mod apply;
 mod observe;
+mod own_pool;
 mod plan;
 mod reconcile;
+mod reconciled;
 mod status;
 
 pub use reconcile::{

@@ -1,7 +1,8 @@
 //! Reconciles all `DataStream`s: creates their pools and streams, and writes their status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::KubernetesCatalog;
@@ -13,15 +14,19 @@ use futures_util::stream::{self, StreamExt as _};
 use kube::ResourceExt as _;
 use tracing::{info, warn};
 
-use super::apply::{apply_own_pool, create_or_adopt, write_status};
+use super::apply::{create_or_adopt, write_status};
 use super::observe::query_leaders;
+use super::own_pool::{Refusal, apply_own_pool};
 use super::plan::{Decision, decide};
+use super::reconciled::write_reconciled;
 use crate::apply_cache::ApplyCache;
 use crate::autoscaling::StatusCache;
 use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventRecorder, refused_reshard_event};
+use crate::failures::Failures;
 use crate::pools::Conditions;
+use crate::removal::restore_finalizer;
 
 const CONCURRENT_STREAMS: usize = 8;
 
@@ -38,6 +43,7 @@ pub struct StreamController {
     /// `status.consumerLag`.
     pub consumer_lags: Arc<ConsumerLagStatus>,
     pub events: EventRecorder,
+    pub failures: Arc<Failures>,
     pub apply_cache: ApplyCache,
 }
 
@@ -64,6 +70,8 @@ pub struct ReconciledStreams {
     /// By stream name.
     pub placements: BTreeMap<String, PlacementSpec>,
     decisions: Vec<(String, Decision)>,
+    /// The errors of the objects without a decision.
+    errors: Vec<(String, String)>,
 }
 
 /// Reconciles all streams. `pools` has the conditions of all pools from the last reconcile, or `None` if they could not
@@ -86,23 +94,33 @@ pub async fn reconcile(
                         .emit(&object, refused_reshard_event(&refusal));
                 }
             }
-            Err(failure) => warn!(reshard, %failure, "reshard not started, retrying"),
+            Err(failure) => {
+                warn!(reshard, %failure, "reshard not started, retrying");
+                let (work, error) = ("starting a Reshard", format!("{reshard}: {failure}"));
+                streams.failures.record(None, work, &error, Instant::now());
+            }
         }
     }
+    let named_pools = objects.iter().filter_map(|it| it.spec.pool.as_ref());
+    let named_pools: BTreeSet<_> = named_pools.collect();
     // Collected first: the future would not be `Send` with a closure inside the stream.
     let reconciles = objects.iter().map(|object| async {
         let name = object.name_any();
-        match reconcile_stream(streams, object, pools).await {
-            Ok(decision) => decision.map(|decision| (name, decision)),
-            Err(failure) => {
-                warn!(stream = name, %failure, "reconcile of stream failed, retrying");
-                None
-            }
-        }
+        let result = reconcile_stream(streams, object, pools, named_pools.contains(&name)).await;
+        (name, result)
     });
     let reconciles: Vec<_> = reconciles.collect();
-    let decisions = stream::iter(reconciles).buffer_unordered(CONCURRENT_STREAMS);
-    let decisions: Vec<_> = decisions.collect().await;
+    let results = stream::iter(reconciles).buffer_unordered(CONCURRENT_STREAMS);
+    let (mut decisions, mut errors) = (Vec::new(), Vec::new());
+    for (name, result) in results.collect::<Vec<_>>().await {
+        match result {
+            Ok(decision) => decisions.extend(decision.map(|decision| (name, decision))),
+            Err(failure) => {
+                warn!(stream = name, %failure, "reconcile of stream failed, retrying");
+                errors.push((name, failure.to_string()));
+            }
+        }
+    }
     let placements = objects.iter().map(|object| {
         let name = object.spec.stream_name.clone();
         (
@@ -112,7 +130,8 @@ pub async fn reconcile(
     });
     ReconciledStreams {
         placements: placements.collect(),
-        decisions: decisions.into_iter().flatten().collect(),
+        decisions,
+        errors,
     }
 }
 
@@ -140,6 +159,16 @@ pub async fn write_statuses(
         .buffer_unordered(CONCURRENT_STREAMS)
         .collect::<()>()
         .await;
+    let decided = reconciled.decisions.iter().map(|(name, _)| (name, None));
+    let failed = reconciled.errors.iter();
+    let failed = failed.map(|(name, error)| (name, Some(error.as_str())));
+    let writes = decided.chain(failed).map(|(name, error)| async move {
+        if let Err(failure) = write_reconciled(streams, name, error, pools).await {
+            warn!(stream = name, %failure, "status of stream not written, retrying");
+        }
+    });
+    let writes = stream::iter(writes.collect::<Vec<_>>());
+    writes.buffer_unordered(CONCURRENT_STREAMS).count().await;
 }
 
 /// The pool is the one in the spec, or the stream's own, which has the name of the object.
@@ -151,10 +180,12 @@ pub(super) fn pool(object: &DataStream) -> String {
         .unwrap_or_else(|| object.name_any())
 }
 
+/// `is_pool_shared` says that other streams name the pool with the name of this object.
 async fn reconcile_stream(
     streams: &StreamController,
     object: &DataStream,
     pools: Option<&Conditions>,
+    is_pool_shared: bool,
 ) -> anyhow::Result<Option<Decision>> {
     let name = object.name_any();
     let catalog = &streams.catalog;
@@ -162,9 +193,27 @@ async fn reconcile_stream(
     let mut decision = decide(object, catalog.owns_stream_name(&name), stream.as_deref());
     if object.spec.pool.is_none() && object.metadata.deletion_timestamp.is_none() {
         let exists = pools.is_some_and(|all| all.contains_key(&name));
-        if let Some(refusal) = apply_own_pool(streams, object, exists).await? {
-            decision = Decision::InvalidSpec(format!("spec.podTemplate: {refusal}"));
+        match apply_own_pool(streams, object, exists, is_pool_shared).await? {
+            Some(Refusal::Rejected(text)) => {
+                decision = Decision::InvalidSpec(format!("spec.podTemplate: {text}"));
+            }
+            // A stream that exists has its records in that pool, and goes on using it.
+            Some(Refusal::NameTaken) if stream.is_none() => {
+                decision = Decision::InvalidSpec(format!(
+                    "ShardPool {name} was not created for this stream: create the DataStream with another name, or with pool: {name}"
+                ));
+            }
+            Some(Refusal::NameTaken) | None => {}
         }
+    }
+    let api = kube::Api::namespaced(streams.client.clone(), &streams.namespace);
+    restore_finalizer(&api, object).await?;
+    if let (Decision::None, Some(pool), Some(all)) = (&decision, &object.spec.pool, pools)
+        && !all.contains_key(pool)
+    {
+        decision = Decision::ReferenceNotFound(format!(
+            "ShardPool {pool} does not exist: create it again, and its pods find the records on their volumes"
+        ));
     }
     if decision == Decision::Create {
         decision = match (&object.spec.pool, pools) {

@@ -11,10 +11,9 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
+  # Kept for the operator's last requests: see removal-rbac.yaml.
   annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- toYaml (merge (dict "helm.sh/resource-policy" "keep") .Values.serviceAccount.annotations) | nindent 4 }}
 ---
 {{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -67,7 +66,7 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch]
-  # Nodes and zones of shard pods, lost pods, and pods of functions that crash.
+  # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, delete]

@@ -1,4 +1,5 @@
-{{- /* Shard pods read the custom resources, but do not write them (ADR 2). The operator creates the pods. */ -}}
+{{- /* Shard pods read the custom resources, but do not write them (ADR 2). The operator creates the pods. They outlive
+       the release, and so do these objects: without them, a pod could not be recreated or find the others. */ -}}
 {{- $name := printf "%s-shard" (include "anabranch.fullname" .) -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -7,10 +8,8 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
   annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- toYaml (merge (dict "helm.sh/resource-policy" "keep") .Values.serviceAccount.annotations) | nindent 4 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -19,6 +18,8 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -35,6 +36,8 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

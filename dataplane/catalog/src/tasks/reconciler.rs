@@ -47,7 +47,10 @@ pub struct Reconciler {
     /// Closed shards whose closing time is from a clock that was ahead, and when they were first seen.
     closed_in_future: HashMap<StreamUid, HashMap<ShardUid, Timestamp>>,
     tasks: JoinSet<TaskResult>,
+    on_failure: Box<FailureObserver>,
 }
+
+type FailureObserver = dyn Fn(&StreamName, &TaskError) + Send + Sync;
 
 struct TaskResult {
     context: TaskContext,
@@ -81,7 +84,18 @@ impl Reconciler {
             failures: HashMap::new(),
             closed_in_future: HashMap::new(),
             tasks: JoinSet::new(),
+            on_failure: Box::new(|_, _| {}),
         }
+    }
+
+    /// Calls `observer` after each failed attempt of a task.
+    #[must_use]
+    pub fn on_failure(
+        mut self,
+        observer: impl Fn(&StreamName, &TaskError) + Send + Sync + 'static,
+    ) -> Self {
+        self.on_failure = Box::new(observer);
+        self
     }
 
     /// Runs until `stop` is cancelled, then waits for the running tasks.
@@ -241,6 +255,7 @@ impl Reconciler {
 
     /// Counts and logs a failure. Returns the time until the next attempt.
     fn backoff(&mut self, context: &TaskContext, failure: &TaskError) -> Duration {
+        (self.on_failure)(&context.name, failure);
         let failures = self.failures.entry(context.uid).or_default();
         *failures += 1;
         // Logs the failures 1, 2, 4, 8, …, so that a permanent failure does not flood the log.

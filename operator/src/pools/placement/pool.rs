@@ -114,16 +114,6 @@ impl PlacedShard {
         self.factor.max(1) as usize
     }
 
-    /// Whether a majority of the replicas is left if one more pod stops. Shards with one replica have no majority to
-    /// protect. For retained shards, the known voters are outdated.
-    pub fn tolerates_eviction(&self) -> bool {
-        let replica_count = self.replica_count();
-        let majority = replica_count / 2 + 1;
-        let needs_majority =
-            replica_count > 1 && self.stage == ShardStage::Serving && !self.voters.is_empty();
-        !needs_majority || self.voters.len() > majority
-    }
-
     /// Whether the voters are exactly the assigned pods, and as many as the replication factor.
     pub(super) fn is_stable(&self) -> bool {
         self.replicas.len() == self.replica_count()
@@ -216,45 +206,5 @@ impl Pool {
                 ShardStage::Creating => false,
                 ShardStage::Retained => true,
             })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_eviction_must_leave_a_majority() {
-        let pods = |count: usize| -> Vec<PodName> {
-            let name = |ordinal| format!("p-{ordinal}").parse().expect("a pod's name");
-            (0..count).map(name).collect()
-        };
-        for (factor, voters, can) in [
-            (1, 1, true),
-            (3, 3, true),
-            (3, 4, true),
-            (3, 2, false),
-            (3, 1, false),
-            (5, 4, true),
-            (5, 3, false),
-            (3, 0, true),
-        ] {
-            let shard = PlacedShard {
-                shard: ShardUid::from_bits(1),
-                replicas: pods(factor as usize),
-                factor,
-                voters: pods(voters),
-                leader: None,
-                stage: ShardStage::Serving,
-                occupancy: Occupancy::Open,
-                load: 0,
-            };
-            assert_eq!(shard.tolerates_eviction(), can, "{voters} of {factor}");
-            let retained = PlacedShard {
-                stage: ShardStage::Retained,
-                ..shard
-            };
-            assert!(retained.tolerates_eviction(), "a retained shard");
-        }
     }
 }

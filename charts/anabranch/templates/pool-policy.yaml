@@ -1,0 +1,48 @@
+{{- /* Denies the deletion of a pool that streams use. A finalizer could not: a deletion cannot be undone, a foreground deletion removes
+       the pods regardless, and the finalizer would outlive the operator. */ -}}
+{{- if ternary .Values.crds.upgrade .Values.pool.admissionPolicy (kindIs "invalid" .Values.pool.admissionPolicy) }}
+{{- $name := printf "%s-%s-pools" .Release.Namespace (include "anabranch.fullname" .) }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "anabranch.labels" (list . "pool") | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [shardpools]
+        operations: [DELETE]
+  matchConditions:
+    # It deletes the pool of a stream that has just been deleted.
+    - name: not-the-garbage-collector
+      expression: >-
+        !(request.userInfo.username in
+        ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:kube-controller-manager'])
+  validations:
+    - expression: >-
+        oldObject.?status.?streams.orValue(0) == 0
+        || oldObject.metadata.?annotations[?'anabranch.dev/allow-deletion'].orValue('') == 'true'
+        || namespaceObject.status.phase == 'Terminating'
+      reason: Forbidden
+      message: >-
+        streams use this ShardPool, and its pods would stop: delete the DataStreams first, or annotate the pool with
+        anabranch.dev/allow-deletion=true
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "anabranch.labels" (list . "pool") | nindent 4 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: {{ .Release.Namespace | quote }}
+{{- end }}

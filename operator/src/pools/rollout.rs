@@ -1,0 +1,103 @@
+//! Takes the next step of a pool's rollout, and keeps its disruption budget to the same rule.
+
+use std::sync::{MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anabranch_crds::condition::{ConditionType, Reason, find};
+use anabranch_domain::PodName;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt as _;
+use tokio::time::sleep;
+
+use super::observe::ObservedPool;
+use super::plan::Plan;
+use super::reconcile::PoolController;
+use crate::resources::pod_disruption_budget;
+use crate::rollouts::{
+    Rollout, RolloutTracker, Step, is_observed, next_step, restart, rollout_pods,
+    tolerates_eviction,
+};
+
+/// Kubernetes usually computes the revision of a new template within milliseconds.
+const OBSERVE_ATTEMPTS: u32 = 10;
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(50);
+
+impl PoolController {
+    pub(super) fn rollouts(&self) -> MutexGuard<'_, RolloutTracker> {
+        self.rollouts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a rollout may soon be able to restart its next pod.
+    pub fn is_rolling_out(&self) -> bool {
+        self.rollouts().is_busy(Instant::now())
+    }
+
+    /// Reads the set `name` after it was applied.
+    pub(super) async fn read_set(&self, name: &str) -> Result<StatefulSet, kube::Error> {
+        let sets = self.api::<StatefulSet>();
+        let mut set = sets.get(name).await?;
+        for _ in 0..OBSERVE_ATTEMPTS {
+            if is_observed(&set) {
+                break;
+            }
+            sleep(OBSERVE_INTERVAL).await;
+            set = sets.get(name).await?;
+        }
+        Ok(set)
+    }
+
+    /// Applies the budget, and restarts a pod if one is due and `may_restart`. Returns `None` if the state of the
+    /// rollout is unknown at the moment.
+    pub(super) async fn roll_out(
+        &self,
+        observed: &ObservedPool,
+        plan: &Plan,
+        set: Option<&StatefulSet>,
+        may_restart: bool,
+    ) -> Result<Option<Rollout>, kube::Error> {
+        let (pool, now) = (observed.pool.name_any(), Instant::now());
+        let unchanged_since = self.rollouts().unchanged_since(&pool, &observed.pods, now);
+        let is_replicated = observed.shards.iter().any(|shard| shard.factor > 1);
+        let (Some(set), Some(health)) = (set, self.health.latest()) else {
+            self.apply_budget(observed, !is_replicated).await?;
+            return Ok(None);
+        };
+        let is_lost = |pod: &PodName| plan.moves.lost_pods.iter().any(|(lost, _)| lost == pod);
+        let pods = rollout_pods(set, &observed.pods, &health, is_lost);
+        let is_current = health.observed_since > unchanged_since;
+        let step = (may_restart && is_observed(set))
+            .then(|| next_step(&pods, is_in_progress(observed), is_current));
+        // The budget closes before a restart, so that a drain cannot take a second pod.
+        let is_restarting = matches!(step, Some(Step::Restart(_)));
+        let is_settled = !is_replicated || (is_current && !is_restarting);
+        self.apply_budget(observed, is_settled && tolerates_eviction(&pods))
+            .await?;
+        let Some(mut step) = step else {
+            return Ok(None);
+        };
+        if let Step::Restart(pod) = &step {
+            let clients = (&self.api(), &*self.remote);
+            if !restart(clients, &pool, &observed.pods, pod, &health).await? {
+                step = Step::Wait("the pods are changing".to_owned());
+            }
+        }
+        Ok(Some(self.rollouts().record(&pool, step, now)))
+    }
+
+    async fn apply_budget(
+        &self,
+        observed: &ObservedPool,
+        tolerates_eviction: bool,
+    ) -> Result<(), kube::Error> {
+        let budget = pod_disruption_budget(&observed.pool, tolerates_eviction);
+        self.apply(&budget, None).await?;
+        Ok(())
+    }
+}
+
+/// From the status, so that the next leader knows it too.
+fn is_in_progress(observed: &ObservedPool) -> bool {
+    let status = observed.pool.status.as_ref();
+    let progressing = status.and_then(|it| find(&it.conditions, ConditionType::Progressing));
+    progressing.is_some_and(|it| it.reason == Reason::RollingOut)
+}

@@ -1,0 +1,134 @@
+//! Combines what Kubernetes and the shard pods say about each pod of a `StatefulSet`. Pure.
+
+use anabranch_domain::PodName;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Pod, PodSpec, PodStatus};
+use kube::ResourceExt as _;
+
+use super::plan::{PodState, RolloutPod};
+use crate::health::HealthReport;
+
+/// Label with the revision of the template from which a pod was created.
+const REVISION: &str = "controller-revision-hash";
+
+/// Whether the status of the set describes its current template.
+pub(crate) fn is_observed(set: &StatefulSet) -> bool {
+    let observed = set.status.as_ref().and_then(|it| it.observed_generation);
+    observed >= set.metadata.generation
+}
+
+/// The pods that `set` should have.
+pub(crate) fn rollout_pods(
+    set: &StatefulSet,
+    pods: &[Pod],
+    health: &HealthReport,
+    is_lost: impl Fn(&PodName) -> bool,
+) -> Vec<RolloutPod> {
+    let current = set.status.as_ref();
+    let current = current.and_then(|it| it.update_revision.as_ref());
+    let ordinals = 0..set.spec.replicas.unwrap_or(0);
+    let names = ordinals.map_while(|ordinal| format!("{}-{ordinal}", set.name_any()).parse().ok());
+    let observe = |name: PodName| {
+        let pod = pods.iter().find(|pod| pod.name_any() == name.as_str());
+        let is_outdated = |pod: &Pod| current.is_some() && pod.labels().get(REVISION) != current;
+        RolloutPod {
+            state: pod.map_or(PodState::Missing, state),
+            is_outdated: pod.is_some_and(is_outdated),
+            is_reachable: health.is_reachable(&name),
+            is_incompatible: is_incompatible(
+                pod.and_then(|it| it.spec.as_ref()),
+                set.spec.template.spec.as_ref(),
+            ),
+            is_lost: is_lost(&name),
+            blockers: health.blockers(&name),
+            name,
+        }
+    };
+    names.map(observe).collect()
+}
+
+/// Whether one side requires TLS between pods, and the other has none.
+fn is_incompatible(one: Option<&PodSpec>, other: Option<&PodSpec>) -> bool {
+    fn mode(spec: &PodSpec) -> Option<&str> {
+        let mut args = spec.containers.iter().flat_map(|it| &it.args).flatten();
+        args.find_map(|arg| arg.strip_prefix("--internal-tls-mode="))
+    }
+    let modes = one.map(mode).zip(other.map(mode));
+    matches!(modes, Some((None, Some("strict")) | (Some("strict"), None)))
+}
+
+pub(super) fn state(pod: &Pod) -> PodState {
+    if pod.metadata.deletion_timestamp.is_some() {
+        return PodState::Terminating;
+    }
+    let Some(status) = &pod.status else {
+        return PodState::NotReady;
+    };
+    let mut conditions = status.conditions.iter().flatten();
+    if conditions.any(|it| it.type_ == "Ready" && it.status == "True") {
+        return PodState::Ready;
+    }
+    failure(status).map_or(PodState::NotReady, PodState::Stuck)
+}
+
+/// Why a pod that is not ready cannot start.
+fn failure(status: &PodStatus) -> Option<String> {
+    let describe = |reason: &String, message: Option<&String>| {
+        message.map_or_else(|| reason.clone(), |message| format!("{reason}: {message}"))
+    };
+    let mut conditions = status.conditions.iter().flatten();
+    if let Some(it) = conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False") {
+        return Some(describe(it.reason.as_ref()?, it.message.as_ref()));
+    }
+    let containers = status.init_container_statuses.iter();
+    let mut containers = containers.chain(&status.container_statuses).flatten();
+    containers.find_map(|container| {
+        // Between two backoffs, the container runs or has just ended.
+        if container.restart_count >= 2 && !container.ready {
+            return Some(format!("container {} keeps exiting", container.name));
+        }
+        let waiting = container.state.as_ref()?.waiting.as_ref()?;
+        let reason = waiting.reason.as_ref()?;
+        let is_starting = ["ContainerCreating", "PodInitializing"].contains(&reason.as_str());
+        (!is_starting).then(|| describe(reason, waiting.message.as_ref()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn state_of(status: &Value) -> PodState {
+        state(&serde_json::from_value(json!({ "metadata": {}, "status": status })).expect("a pod"))
+    }
+
+    fn container(restarts: u32, state: &Value) -> Value {
+        json!({ "containerStatuses": [{
+            "name": "shard", "image": "", "imageID": "", "ready": false, "restartCount": restarts, "state": state,
+        }] })
+    }
+
+    #[test]
+    fn a_pod_that_cannot_start_differs_from_one_that_is_starting() {
+        let stuck = |text: &str| PodState::Stuck(text.to_owned());
+        let waiting = |reason| container(0, &json!({ "waiting": { "reason": reason } }));
+        let unschedulable = json!({ "conditions": [
+            { "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes" },
+        ] });
+        let running = json!({ "running": {} });
+        for (status, state) in [
+            (unschedulable, stuck("Unschedulable: 0/3 nodes")),
+            (waiting("ErrImagePull"), stuck("ErrImagePull")),
+            (
+                container(2, &running),
+                stuck("container shard keeps exiting"),
+            ),
+            (container(0, &running), PodState::NotReady),
+            (waiting("ContainerCreating"), PodState::NotReady),
+        ] {
+            assert_eq!(state_of(&status), state);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Decides which pod of a pool to restart next, and whether a pod may be evicted. Pure.
+
+use std::cmp::Reverse;
+
+use anabranch_domain::PodName;
+
+/// What Kubernetes says about a pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum PodState {
+    Missing,
+    Terminating,
+    /// It cannot start, for this reason.
+    Stuck(String),
+    NotReady,
+    Ready,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RolloutPod {
+    pub(crate) name: PodName,
+    pub(crate) state: PodState,
+    /// It has an earlier template than its `StatefulSet`.
+    pub(crate) is_outdated: bool,
+    /// It answers the operator.
+    pub(crate) is_reachable: bool,
+    /// It requires TLS and the template has none, or the reverse. Gateways cannot reach it either.
+    pub(crate) is_incompatible: bool,
+    /// Its replicas are replaced on other pods.
+    pub(crate) is_lost: bool,
+    /// The shards that have no caught-up majority without it.
+    pub(crate) blockers: Vec<String>,
+}
+
+impl RolloutPod {
+    fn is_healthy(&self) -> bool {
+        self.state == PodState::Ready && self.is_reachable
+    }
+
+    /// Whether it still needs a restart.
+    fn is_due(&self) -> bool {
+        self.is_outdated && self.state != PodState::Terminating
+    }
+
+    /// A ready pod that does not answer is not broken: the operator may be the one that is cut off.
+    fn is_broken(&self) -> bool {
+        !self.is_reachable && (self.state != PodState::Ready || self.is_incompatible)
+    }
+
+    fn wait(&self) -> Step {
+        let pod = &self.name;
+        let text = match &self.state {
+            PodState::Stuck(reason) => {
+                return Step::Blocked(format!(
+                    "pod {pod} cannot start ({reason}): remove the cause, or revert the change"
+                ));
+            }
+            PodState::Missing => format!(
+                "pod {pod} is not created: kubectl describe statefulset {}",
+                pod.stateful_set()
+            ),
+            PodState::Terminating => format!("pod {pod} is terminating"),
+            PodState::NotReady => format!("pod {pod} is not ready"),
+            PodState::Ready => format!("pod {pod} does not answer the operator"),
+        };
+        Step::Wait(text)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// All pods have the current template.
+    Complete,
+    Restart(PodName),
+    /// With what the rollout waits for.
+    Wait(String),
+    /// Waiting is unlikely to help. With the reason.
+    Blocked(String),
+}
+
+/// The next step. `is_in_progress` says that a rollout has begun: it lasts until its last pod is healthy.
+/// `is_health_current` says that the pods were asked after the last change of any of them.
+pub(crate) fn next_step(
+    pods: &[RolloutPod],
+    is_in_progress: bool,
+    is_health_current: bool,
+) -> Step {
+    if !is_in_progress && !pods.iter().any(|pod| pod.is_outdated) {
+        return Step::Complete;
+    }
+    let is_template_proven = pods.iter().any(|it| !it.is_outdated && it.is_healthy());
+    // A template that cannot be scheduled makes its first pod seem lost, so that pod is still awaited.
+    let is_given_up = |pod: &RolloutPod| {
+        pod.is_lost && (is_template_proven || pod.state == PodState::Terminating)
+    };
+    let awaited = pods
+        .iter()
+        .filter(|pod| !pod.is_due() && !pod.is_healthy() && !is_given_up(pod))
+        .min_by_key(|pod| !matches!(pod.state, PodState::Stuck(_)));
+    let mut due: Vec<_> = pods.iter().filter(|pod| pod.is_due()).collect();
+    due.sort_by_key(|pod| (pod.is_healthy(), Reverse(pod.name.ordinal())));
+    // A pod that is down for a moment must not get a template that may be bad: it would not come back.
+    if let Some(broken) = due.iter().find(|pod| pod.is_broken())
+        && (is_template_proven || awaited.is_none())
+    {
+        return Step::Restart(broken.name.clone());
+    }
+    if let Some(awaited) = awaited {
+        return awaited.wait();
+    }
+    let Some(first) = due.first() else {
+        return Step::Complete;
+    };
+    if !is_health_current {
+        return Step::Wait("the replicas are being checked".to_owned());
+    }
+    if let Some(pod) = due.iter().find(|pod| pod.blockers.is_empty()) {
+        return Step::Restart(pod.name.clone());
+    }
+    let examples = &first.blockers[..first.blockers.len().min(3)];
+    Step::Wait(format!(
+        "without pod {}, {} shards have no caught-up majority ({})",
+        first.name,
+        first.blockers.len(),
+        examples.join("; ")
+    ))
+}
+
+/// Whether any one pod may be evicted. A disruption budget cannot name pods.
+pub(crate) fn tolerates_eviction(pods: &[RolloutPod]) -> bool {
+    pods.iter().all(|pod| pod.blockers.is_empty())
+}
+
+#[cfg(test)]
+#[path = "plan_test.rs"]
+mod tests;

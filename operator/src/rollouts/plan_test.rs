@@ -1,0 +1,121 @@
+use super::*;
+
+/// One pod for each description. Without words, a pod is healthy and may stop.
+fn pods(descriptions: &[&str]) -> Vec<RolloutPod> {
+    let pod = |(ordinal, description): (usize, &&str)| {
+        let has = |word| description.split(' ').any(|it| it == word);
+        let states = [
+            ("missing", PodState::Missing),
+            ("terminating", PodState::Terminating),
+            ("stuck", PodState::Stuck("ErrImagePull".to_owned())),
+            ("unready", PodState::NotReady),
+        ];
+        let state = states.into_iter().find(|(word, _)| has(word));
+        let blocker = has("needed").then(|| "orders/0: 2 of 3".to_owned());
+        RolloutPod {
+            name: format!("p-{ordinal}").parse().expect("a name"),
+            is_outdated: has("old"),
+            is_reachable: has("answering") || (state.is_none() && !has("silent")),
+            is_incompatible: has("plain"),
+            is_lost: has("lost"),
+            state: state.map_or(PodState::Ready, |(_, state)| state),
+            blockers: blocker.into_iter().collect(),
+        }
+    };
+    descriptions.iter().enumerate().map(pod).collect()
+}
+
+fn step(descriptions: &[&str]) -> Step {
+    next_step(&pods(descriptions), true, true)
+}
+
+fn restarted(descriptions: &[&str]) -> Option<u32> {
+    match step(descriptions) {
+        Step::Restart(pod) => Some(pod.ordinal()),
+        Step::Complete => panic!("{descriptions:?} is not complete"),
+        Step::Wait(_) | Step::Blocked(_) => None,
+    }
+}
+
+#[test]
+fn pods_restart_one_at_a_time_from_the_last() {
+    assert_eq!(restarted(&["old", "old", "old"]), Some(2));
+    for last in ["old terminating answering", "missing", "unready", "silent"] {
+        assert_eq!(restarted(&["old", "old", last]), None, "{last}");
+    }
+    assert_eq!(restarted(&["old", "old", "new"]), Some(1));
+    assert_eq!(restarted(&["unready", "new", "new"]), None);
+    assert_eq!(step(&["new", "new", "new"]), Step::Complete);
+}
+
+#[test]
+fn a_pod_that_fails_later_is_no_rollout() {
+    assert_eq!(
+        next_step(&pods(&["stuck", "new"]), false, true),
+        Step::Complete
+    );
+}
+
+#[test]
+fn a_pod_that_a_majority_needs_keeps_running() {
+    let Step::Wait(text) = step(&["old needed", "old needed", "new"]) else {
+        panic!("the last pod has not caught up");
+    };
+    assert!(text.contains("p-1") && text.contains("orders/0: 2 of 3"));
+    assert_eq!(restarted(&["old", "old needed", "old needed"]), Some(0));
+    assert!(!tolerates_eviction(&pods(&["needed", "needed", "new"])));
+    assert!(tolerates_eviction(&pods(&["new", "new", "new"])));
+}
+
+#[test]
+fn answers_from_before_the_last_restart_do_not_count() {
+    let step = next_step(&pods(&["old", "old", "new"]), true, false);
+    assert!(matches!(step, Step::Wait(_)));
+}
+
+#[test]
+fn an_operator_that_is_cut_off_restarts_nothing() {
+    assert_eq!(restarted(&["old silent needed"; 3]), None);
+}
+
+#[test]
+fn pods_that_a_change_of_tls_has_cut_off_are_replaced() {
+    assert_eq!(restarted(&["old silent needed plain"; 3]), Some(2));
+}
+
+#[test]
+fn a_pod_that_only_kubernetes_misses_may_still_vote() {
+    let pods = ["old unready answering needed", "old needed"];
+    assert_eq!(restarted(&pods), None);
+}
+
+#[test]
+fn broken_pods_go_first() {
+    assert_eq!(restarted(&["old stuck", "old needed", "old"]), Some(0));
+    assert_eq!(restarted(&["old unready answering", "old"]), Some(0));
+    // Even if no majority is left.
+    assert_eq!(restarted(&["old stuck needed"; 3]), Some(2));
+}
+
+#[test]
+fn a_bad_template_gets_one_pod() {
+    let Step::Blocked(text) = step(&["old", "old", "stuck"]) else {
+        panic!("the last pod cannot start");
+    };
+    assert!(text.contains("p-2") && text.contains("ErrImagePull"));
+    assert_eq!(restarted(&["old", "old", "stuck lost"]), None);
+    assert_eq!(restarted(&["old unready", "old", "stuck"]), None);
+}
+
+#[test]
+fn a_revert_replaces_the_pod_even_if_another_is_down() {
+    assert_eq!(restarted(&["new", "new", "old stuck"]), Some(2));
+    assert_eq!(restarted(&["unready", "new", "old stuck needed"]), Some(2));
+}
+
+#[test]
+fn a_lost_pod_does_not_block_for_ever() {
+    assert_eq!(restarted(&["old terminating lost", "old", "old"]), Some(2));
+    assert_eq!(restarted(&["stuck lost", "old", "new"]), Some(1));
+    assert_eq!(step(&["stuck lost", "new", "new"]), Step::Complete);
+}

@@ -21,6 +21,7 @@ use crate::write_rates::WriteRates;
 const CONCURRENT_REQUESTS: usize = 16;
 /// A report that is younger is returned without new requests.
 const REUSE_WITHIN: Duration = Duration::from_millis(250);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reads of the write counters.
 const WRITE_RATE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -57,6 +58,14 @@ impl DiskMonitor {
             request_lock: tokio::sync::Mutex::default(),
             latest: Mutex::default(),
             rates: Mutex::default(),
+        }
+    }
+
+    /// Keeps the last report recent. Runs until dropped.
+    pub async fn run(self: Arc<Self>) {
+        loop {
+            self.refresh().await;
+            tokio::time::sleep(REFRESH_INTERVAL).await;
         }
     }
 

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anabranch_consumers::ConsumerMetrics;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntCounter, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
 use crate::autoscaling::AutoscalingMetrics;
+use crate::health::HealthMetrics;
 use crate::pools::PoolMetrics;
 
 /// The series of all managed namespaces, each with a `namespace` label.
@@ -21,8 +22,10 @@ pub struct Metrics {
 /// The series of one namespace. Dropping it removes them.
 pub struct NamespaceMetrics {
     pub reconciles: IntCounter,
+    pub pipes: IntGauge,
     pub autoscaling: AutoscalingMetrics,
     pub consumers: ConsumerMetrics,
+    pub health: HealthMetrics,
     pub pools: PoolMetrics,
     namespace: String,
     parent: Metrics,
@@ -56,10 +59,17 @@ impl Metrics {
             "Reconciles of all streams and pools",
         )?;
         registry.register(Box::new(reconciles.clone()))?;
+        let pipes = IntGauge::new(
+            "anabranch_operator_pipes",
+            "Pipes in the namespace, which need a worker",
+        )?;
+        registry.register(Box::new(pipes.clone()))?;
         let metrics = NamespaceMetrics {
             reconciles,
+            pipes,
             autoscaling: AutoscalingMetrics::register(&registry)?,
             consumers: ConsumerMetrics::register(&registry)?,
+            health: HealthMetrics::register(&registry)?,
             pools: PoolMetrics::register(&registry)?,
             namespace: namespace.to_owned(),
             parent: self.clone(),

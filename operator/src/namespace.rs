@@ -20,6 +20,7 @@ use anabranch_shard_api::{
     KeyFile, KnownAddresses, PodAddresses, RemoteShards, ShardClient, ShardLogs, StateClient,
 };
 use kube::Resource as _;
+use prometheus::IntGauge;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
@@ -32,7 +33,7 @@ use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
 use crate::failures::Failures;
-use crate::health::HealthMonitor;
+use crate::health::{HealthMetrics, HealthMonitor, HealthPublisher};
 use crate::installations::Settings;
 use crate::metrics::Metrics;
 use crate::pipes::PipeController;
@@ -83,6 +84,31 @@ impl Tasks {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tracker
             .spawn(self.shutdown.clone().run_until_cancelled_owned(task));
+    }
+
+    fn monitor_pods(
+        &self,
+        catalog: &Arc<KubernetesCatalog>,
+        pods: &Arc<RemoteShards>,
+        addresses: Arc<KnownAddresses>,
+        metrics: HealthMetrics,
+    ) -> (Arc<HealthMonitor>, Arc<DiskMonitor>) {
+        let health = HealthMonitor::new(
+            Arc::clone(catalog),
+            Arc::clone(pods),
+            Arc::clone(&addresses),
+        );
+        let disks = DiskMonitor::new(Arc::clone(catalog), Arc::clone(pods), addresses);
+        let (health, disks) = (Arc::new(health), Arc::new(disks));
+        let publisher = HealthPublisher {
+            catalog: Arc::clone(catalog),
+            monitor: Arc::clone(&health),
+            metrics,
+        };
+        self.spawn(Arc::clone(&health).run());
+        self.spawn(publisher.run());
+        self.spawn(Arc::clone(&disks).run());
+        (health, disks)
     }
 
     /// Measures how far the consumers are behind. Returns the latest results for the status of the streams, and for the
@@ -184,12 +210,8 @@ impl Namespace {
         let (connector, keys) = (connector_for(self.tls.as_ref()), KeyFile::none().ring());
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
-        let addresses = Arc::clone(&known_addresses);
-        let health = HealthMonitor::new(Arc::clone(&catalog), Arc::clone(&remote), addresses);
-        let health = Arc::new(health);
-        tasks.spawn(Arc::clone(&health).run());
-        let disks = DiskMonitor::new(Arc::clone(&catalog), Arc::clone(&remote), known_addresses);
-        let disks = Arc::new(disks);
+        let (health, disks) =
+            tasks.monitor_pods(&catalog, &remote, known_addresses, metrics.health.clone());
         let executor = Executor {
             catalog: Arc::clone(&catalog) as Arc<dyn Catalog>,
             logs: Arc::clone(&remote) as Arc<dyn ShardLogs>,
@@ -217,7 +239,7 @@ impl Namespace {
         );
         let (consumer_lags, lags_for_scaling) =
             tasks.monitor_consumers(&catalog, &remote, &clock, metrics.consumers.clone());
-        tasks.spawn(self.pipes(&consumer_lags).run());
+        tasks.spawn(self.pipes(metrics.pipes.clone(), &consumer_lags).run());
         let autoscaling_reports = Arc::new(StatusCache::default());
         let autoscaling = Autoscaling::new(
             events.clone(),
@@ -237,6 +259,7 @@ impl Namespace {
             namespace: self.name.clone(),
             catalog: Arc::clone(&catalog),
             pods: remote,
+            health: Arc::clone(&health),
             disks,
             entropy,
             autoscaling_reports,
@@ -245,10 +268,11 @@ impl Namespace {
             failures,
             apply_cache: ApplyCache::default(),
         };
-        let mut versions = catalog.subscribe();
+        let (mut versions, mut faults) = (catalog.subscribe(), health.subscribe());
         let mut pool_conditions = None;
         loop {
             versions.mark_unchanged();
+            faults.mark_unchanged();
             restore_shards(&catalog, &streams).await;
             let decisions = streams::reconcile(&streams, pool_conditions.as_ref()).await;
             pool_conditions = pools::reconcile(&pools, &decisions.placements).await;
@@ -259,7 +283,10 @@ impl Namespace {
             } else {
                 RECONCILE_INTERVAL
             };
-            let _ = timeout(interval, versions.changed()).await;
+            tokio::select! {
+                _ = timeout(interval, versions.changed()) => {}
+                _ = faults.changed() => {}
+            }
             tokio::time::sleep(DEBOUNCE).await;
         }
     }
@@ -270,13 +297,14 @@ impl Namespace {
         prometheus.transpose()
     }
 
-    fn pipes(&self, lags: &Arc<ConsumerLagStatus>) -> PipeController {
+    fn pipes(&self, count: IntGauge, lags: &Arc<ConsumerLagStatus>) -> PipeController {
         let operator = &self.process.options.namespace;
         PipeController {
             client: self.process.client.clone(),
             namespace: self.name.clone(),
             settings: self.settings.shard_pods(&self.name, operator),
             lags: Arc::clone(lags),
+            count,
             apply_cache: ApplyCache::default(),
         }
     }

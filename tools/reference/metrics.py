@@ -25,7 +25,13 @@ PROCESSES = {
     "operator/": "operator",
 }
 #: The operator adds the label `namespace` to the metrics of these sources.
-BY_NAMESPACE = ("dataplane/catalog/", "operator/src/autoscaling/", "operator/src/metrics.rs", "operator/src/pools/")
+BY_NAMESPACE = (
+    "dataplane/catalog/",
+    "operator/src/autoscaling/",
+    "operator/src/health/",
+    "operator/src/metrics.rs",
+    "operator/src/pools/",
+)
 #: Its collector builds each series by hand.
 CLIENT_METRIC = "anabranch_cloudwatch_metric"
 

@@ -1,17 +1,21 @@
-//! Where the replicas of a shard are assigned, and which pods its leader reports as voters.
+//! Where the replicas of a shard are assigned, which pods vote, and how healthy they are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use anabranch_catalog::CatalogError;
+use anabranch_crds::Time;
+use anabranch_crds::condition::{ConditionUpdate, record};
 use anabranch_domain::{PodName, ShardId, StreamName};
 use kube::ResourceExt as _;
+use serde_json::json;
 
 use crate::client::Planned;
 use crate::writes::{Verb, Write};
 use crate::{KubernetesCatalog, writes};
 
 impl KubernetesCatalog {
-    /// Writes the leader and the voters of a shard to its status, if they have changed.
+    /// Writes the voters of a shard to its status, if they have changed. `leader` is written only to a status that
+    /// [`Self::report_health`] has not written yet.
     pub async fn report_replicas(
         &self,
         stream: &StreamName,
@@ -19,25 +23,54 @@ impl KubernetesCatalog {
         leader: &PodName,
         voters: &[PodName],
     ) -> Result<(), CatalogError> {
-        let has_changed = |known: &anabranch_crds::Shard| {
-            known.status.as_ref().is_none_or(|status| {
-                status.leader.as_deref() != Some(leader.as_str())
-                    || !are_names_of(&status.voters, voters)
+        self.write_shard(stream, shard, |known| {
+            let status = known.status.as_ref();
+            if status.is_some_and(|status| are_names_of(&status.voters, voters)) {
+                return None;
+            }
+            let mut patch = json!({ "voters": voters });
+            if status.is_none_or(|status| status.conditions.is_empty()) {
+                patch["leader"] = json!(leader);
+            }
+            Some(Verb::PatchStatus(json!({ "status": patch })))
+        })
+        .await
+    }
+
+    /// Writes the leader and the conditions of a shard to its status, if they have changed.
+    pub async fn report_health(
+        &self,
+        stream: &StreamName,
+        shard: ShardId,
+        leader: Option<&PodName>,
+        updates: &[ConditionUpdate],
+        now: Time,
+    ) -> Result<(), CatalogError> {
+        self.write_shard(stream, shard, |known| {
+            let status = known.status.as_ref()?;
+            let mut conditions = status.conditions.clone();
+            for update in updates {
+                // Without a generation: health does not follow from the spec.
+                record(&mut conditions, update.clone(), None, now);
+            }
+            let leader = leader.map(PodName::as_str);
+            let has_changed = conditions != status.conditions || leader != status.leader.as_deref();
+            has_changed.then(|| {
+                let patch = json!({ "leader": leader, "conditions": conditions });
+                Verb::PatchStatus(json!({ "status": patch }))
             })
-        };
-        let needs_write = {
-            let view = self.shared.view();
-            let shard = view.shard(stream, shard);
-            shard.is_some_and(|(_, known)| has_changed(known))
-        };
-        // The usual case. It does not wait for the write lock.
-        if !needs_write {
-            return Ok(());
-        }
-        let voters: Vec<_> = voters.iter().map(PodName::as_str).collect();
-        let status = serde_json::json!({ "leader": leader.as_str(), "voters": voters });
-        let verb = Verb::PatchStatus(serde_json::json!({ "status": status }));
-        self.write_shard(stream, shard, has_changed, verb).await
+        })
+        .await
+    }
+
+    /// The replication factor in the spec of each stream.
+    pub fn replication_factors(&self) -> HashMap<StreamName, u32> {
+        let view = self.shared.view();
+        let factors = view.objects_of.keys().filter_map(|name| {
+            let factor = view.object_of(name)?.spec.replication.factor;
+            Some((name.clone(), factor))
+        });
+        factors.collect()
     }
 
     /// The voters of each shard of a stream, from the shard status.
@@ -62,29 +95,38 @@ impl KubernetesCatalog {
         from: &[PodName],
         pods: &[PodName],
     ) -> Result<(), CatalogError> {
-        let is_unchanged = |known: &anabranch_crds::Shard| are_names_of(&known.spec.replicas, from);
-        let pods: Vec<_> = pods.iter().map(PodName::as_str).collect();
-        let verb = Verb::Patch(serde_json::json!({ "spec": { "replicas": pods } }));
-        self.write_shard(stream, shard, is_unchanged, verb).await
+        self.write_shard(stream, shard, |known| {
+            let is_unchanged = are_names_of(&known.spec.replicas, from);
+            is_unchanged.then(|| Verb::Patch(json!({ "spec": { "replicas": pods } })))
+        })
+        .await
     }
 
-    /// Writes to the object of a shard, if it exists and `applies` is true for its current version.
+    /// Makes the write that `change` returns for the current version of a shard's object, if it exists.
     async fn write_shard(
         &self,
         stream: &StreamName,
         shard: ShardId,
-        applies: impl Fn(&anabranch_crds::Shard) -> bool,
-        verb: Verb,
+        change: impl Fn(&anabranch_crds::Shard) -> Option<Verb>,
     ) -> Result<(), CatalogError> {
+        let needs_write = {
+            let view = self.shared.view();
+            let shard = view.shard(stream, shard);
+            shard.is_some_and(|(_, known)| change(known).is_some())
+        };
+        // The usual case. It does not wait for the write lock.
+        if !needs_write {
+            return Ok(());
+        }
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
             let view = self.shared.view();
             let Some((object, known)) = view.shard(stream, shard) else {
                 return Ok(());
             };
-            if !applies(known) {
+            let Some(verb) = change(known) else {
                 return Ok(());
-            }
+            };
             let write = Write {
                 kind: writes::Kind::Shard,
                 name: known.name_any(),

@@ -34,9 +34,14 @@ pub struct ObservedShard {
 }
 
 impl ObservedShard {
+    /// Such as `orders/shardId-000000000003`.
+    pub fn name(&self) -> String {
+        format!("{}/{}", self.stream, self.shard.id)
+    }
+
     /// Whether the shard has a voter with a lasting fault, or fewer voters than `factor`.
-    pub fn is_under_replicated(&self, factor: usize) -> bool {
-        self.has_lasting_fault || self.health.voters.len() < factor
+    pub fn is_under_replicated(&self, factor: u32) -> bool {
+        self.has_lasting_fault || self.health.voters.len() < factor as usize
     }
 
     /// Whether it has lasted that no majority follows a leader.

@@ -14,6 +14,7 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::watcher::Config;
+use prometheus::IntGauge;
 use serde_json::json;
 use tokio::join;
 use tokio::sync::watch;
@@ -37,6 +38,8 @@ pub struct PipeController {
     pub settings: ShardPodSettings,
     pub lags: Arc<ConsumerLagStatus>,
     pub apply_cache: ApplyCache,
+    /// The number of pipes.
+    pub count: IntGauge,
 }
 
 impl PipeController {
@@ -91,6 +94,8 @@ impl PipeController {
     async fn reconcile(&self, mut pipes: watch::Receiver<Vec<Pipe>>) {
         loop {
             let current = pipes.borrow_and_update().clone();
+            self.count
+                .set(i64::try_from(current.len()).unwrap_or(i64::MAX));
             for pipe in &current {
                 let error = self.reconcile_pipe(pipe).await.err();
                 let status_error = self.write_reconciled(pipe, error.as_ref()).await.err();

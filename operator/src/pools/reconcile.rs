@@ -331,7 +331,8 @@ async fn write_status(
 ) -> anyhow::Result<Vec<Condition>> {
     let pool = &observed.pool;
     let now = Time::from_millis(SystemClock.now().as_millis())?;
-    let status = status::status(observed, plan, outcome, now);
+    let health = pools.health.latest();
+    let status = status::status(observed, plan, outcome, health.as_deref(), now);
     let previous = pool.status.as_ref();
     let previous = previous.map_or(&[][..], |status| &status.conditions);
     apply::write_status(&pools.api(), pool, &status).await?;

@@ -1,13 +1,18 @@
 //! Builds the status of a `ShardPool`. Pure.
 
-use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason, find, record};
+use anabranch_crds::condition::{
+    ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
+};
 use anabranch_crds::shard_pool::SET_NAME_LEN_MAX;
 use anabranch_crds::{ShardPoolStatus, Time, labels};
 use anabranch_domain::PodName;
+use anabranch_domain::health::Writes;
 use kube::ResourceExt as _;
 
 use super::observe::ObservedPool;
 use super::plan::{Moves, Plan};
+use crate::health::HealthReport;
+use crate::health::conditions::{not_ready, under_replication};
 use crate::resources::{selector_text, set_name};
 use crate::rollouts::Rollout;
 
@@ -187,10 +192,42 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
     }
 }
 
+/// `Ready` if shards lack a leader, which Kubernetes notices late or never, and `Degraded` if they lack replicas. Without a
+/// report, the faults in the status remain.
+fn shard_faults(
+    observed: &ObservedPool,
+    health: Option<&HealthReport>,
+) -> (Option<ConditionUpdate>, Option<ConditionUpdate>) {
+    let Some(report) = health else {
+        let kept = |reason| {
+            let conditions = &observed.pool.status.as_ref()?.conditions;
+            let it = conditions.iter().find(|it| it.reason == reason)?;
+            let (kind, status, message) = (it.kind, it.status, it.message.clone());
+            Some(ConditionUpdate {
+                kind,
+                status,
+                reason,
+                message,
+            })
+        };
+        return (kept(Reason::NoLeader), kept(Reason::UnderReplicated));
+    };
+    let shards = observed.shards.iter();
+    let shards = shards.filter_map(|it| Some((report.shards.get(&it.shard)?, it.factor)));
+    // Lost records and full disks are conditions of the streams.
+    let leaderless = shards.clone().map(|(shard, _)| shard);
+    let leaderless =
+        leaderless.filter(|it| matches!(it.lasting_writes, Writes::NoLeader | Writes::NoMajority));
+    let degraded = under_replication(shards)
+        .map(|text| ConditionUpdate::holds(ConditionType::Degraded, Reason::UnderReplicated, text));
+    (not_ready(&leaderless.collect::<Vec<_>>()), degraded)
+}
+
 pub(super) fn status(
     observed: &ObservedPool,
     plan: &Plan,
     outcome: &Outcome,
+    health: Option<&HealthReport>,
     now: Time,
 ) -> ShardPoolStatus {
     let ready = ready_pods(observed);
@@ -198,22 +235,22 @@ pub(super) fn status(
     let known = observed.pool.status.clone().unwrap_or_default();
     let previous = find(&known.conditions, ConditionType::Ready).map(|it| it.reason);
     // A new pool is `Creating` until its pods are ready for the first time.
-    let not_ready = match previous {
+    let without_pods = match previous {
         None | Some(Reason::Creating) => Reason::Creating,
         Some(_) => Reason::PodsNotReady,
     };
     let mut conditions = known.conditions;
     let mut set_condition = |update| record(&mut conditions, update, generation, now);
+    let (without_leader, under_replicated) = shard_faults(observed, health);
     set_condition(if ready >= plan.pods {
-        ConditionUpdate::holds(
-            ConditionType::Ready,
-            Reason::AsExpected,
-            format!("{ready} of {} pods are ready", plan.pods),
-        )
+        without_leader.unwrap_or_else(|| {
+            let text = format!("{ready} of {} pods are ready", plan.pods);
+            ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
+        })
     } else {
         ConditionUpdate::does_not_hold(
             ConditionType::Ready,
-            not_ready,
+            without_pods,
             format!(
                 "{ready} of {} pods are ready: kubectl get pods -l {}",
                 plan.pods,
@@ -253,7 +290,9 @@ pub(super) fn status(
         Outcome::Paused | Outcome::Failed(_) => (None, None),
     };
     let size = &observed.pool.spec.pods.storage.size;
-    set_condition(degraded(size, volumes, &plan.moves));
+    let of_pods = degraded(size, volumes, &plan.moves);
+    let of_shards = under_replicated.filter(|_| of_pods.status != ConditionStatus::True);
+    set_condition(of_shards.unwrap_or(of_pods));
     ShardPoolStatus {
         observed_generation: generation,
         conditions,

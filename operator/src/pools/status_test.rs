@@ -17,7 +17,7 @@ fn status_after(name: &str, outcomes: &[Outcome]) -> ShardPoolStatus {
     let plan = plan(&observed, Vec::new(), Vec::new(), false, false);
     let now = Time::from_millis(1_000).expect("a time");
     for outcome in outcomes {
-        observed.pool.status = Some(status(&observed, &plan, outcome, now));
+        observed.pool.status = Some(status(&observed, &plan, outcome, None, now));
     }
     observed.pool.status.expect("an outcome")
 }

@@ -1,4 +1,4 @@
-//! Changes the replicas of a shard, and writes its leader and voters to the status.
+//! Changes the replicas of a shard, and writes its voters to the status.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -53,7 +53,7 @@ impl ReplicaController {
         }
     }
 
-    /// Writes leader and voters to the status, for `kubectl get shards`.
+    /// Writes the voters to the status, and the first leader. Later ones follow from the health of the shard.
     pub(super) async fn write_status(
         &self,
         target: ShardTarget<'_>,
@@ -66,7 +66,7 @@ impl ReplicaController {
             .report_replicas(stream, shard, leader, voters)
             .await;
         if let Err(failure) = noted {
-            warn!(%stream, %shard, %failure, "leader not written to status, retrying");
+            warn!(%stream, %shard, %failure, "voters not written to status, retrying");
         }
     }
 }

@@ -7,7 +7,7 @@ use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find, record};
 use anabranch_crds::data_stream::AutoscalingStatus;
 use anabranch_crds::{DataStream, ShardPool, Time};
-use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::catalog::Stream;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{ShardLogs as _, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
@@ -19,11 +19,12 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::adoption::{Adoption, LogPresence, adoption_message, check_adoption};
-use super::observe::{PodReports, missing_replicas, stream_health};
+use super::observe::stream_health;
 use super::plan::Decision;
 use super::reconcile::{StreamController, pool};
 use super::status::{ObservedHealth, conditions};
 use crate::events::{EventMessage, Severity, condition_events};
+use crate::health::HealthReport;
 use crate::pools::Conditions;
 use crate::resources::{selector_text, set_name};
 
@@ -132,27 +133,21 @@ pub(super) async fn write_status(
     name: &str,
     decision: &Decision,
     pools: Option<&Conditions>,
-    before: &Snapshot,
-    reports: &PodReports,
+    report: &HealthReport,
 ) -> anyhow::Result<()> {
     // The reconcile may have changed the object, so the status is based on the current one.
     let Some(object) = &streams.catalog.object(name) else {
         return Ok(());
     };
     let stream = streams.catalog.stream_of(name);
-    let stream_before = stream.as_ref().and_then(|it| before.streams.get(&it.name));
-    let mut health = match (stream_before, &stream) {
-        (Some(before), Some(now)) => stream_health(before, now, reports, SystemClock.now()),
-        _ => ObservedHealth::default(),
-    };
-    if let Some(stream) = &stream {
-        let voters = streams.catalog.reported_voters(&stream.name);
-        health.missing_replicas = missing_replicas(stream, object.spec.replication.factor, &voters);
-    }
+    let factor = object.spec.replication.factor;
+    let health = stream.as_ref().map(|it| stream_health(it, factor, report));
+    let mut health = health.unwrap_or_default();
     let of_pool = pools.and_then(|all| all.get(&pool(object)));
     let problem = of_pool.and_then(|it| find(it, ConditionType::Degraded));
     health.pool_problem = problem
-        .filter(|it| it.status == ConditionStatus::True)
+        // The stream reports its own shards, and not those of its neighbours.
+        .filter(|it| it.status == ConditionStatus::True && it.reason != Reason::UnderReplicated)
         .map(|it| {
             (
                 it.reason,

@@ -6,6 +6,7 @@
 
 mod adoption;
 mod apply;
+mod internal_state;
 mod observe;
 mod own_pool;
 mod plan;

@@ -15,7 +15,7 @@ use kube::ResourceExt as _;
 use tracing::{info, warn};
 
 use super::apply::{create_or_adopt, write_status};
-use super::observe::query_leaders;
+use super::internal_state::{follow_factor, highest_factor};
 use super::own_pool::{Refusal, apply_own_pool};
 use super::plan::{Decision, decide};
 use super::reconciled::write_reconciled;
@@ -25,6 +25,7 @@ use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventRecorder, refused_reshard_event};
 use crate::failures::Failures;
+use crate::health::HealthMonitor;
 use crate::pools::Conditions;
 use crate::removal::restore_finalizer;
 
@@ -36,6 +37,7 @@ pub struct StreamController {
     pub catalog: Arc<KubernetesCatalog>,
     pub pods: Arc<RemoteShards>,
     pub disks: Arc<DiskMonitor>,
+    pub health: Arc<HealthMonitor>,
     /// Source of UIDs.
     pub entropy: Arc<dyn Entropy>,
     /// Conditions and `status.autoscaling` from the autoscaler.
@@ -103,6 +105,19 @@ pub async fn reconcile(
     }
     let named_pools = objects.iter().filter_map(|it| it.spec.pool.as_ref());
     let named_pools: BTreeSet<_> = named_pools.collect();
+    let highest = highest_factor(objects.iter());
+    for object in &objects {
+        if let Err(failure) = follow_factor(streams, object, highest).await {
+            warn!(%failure, "replication factor of internal state not raised, retrying");
+            let (stream, work) = (
+                object.spec.stream_name.as_deref(),
+                "raising the replication factor",
+            );
+            streams
+                .failures
+                .record(stream, work, &failure, Instant::now());
+        }
+    }
     // Collected first: the future would not be `Send` with a closure inside the stream.
     let reconciles = objects.iter().map(|object| async {
         let name = object.name_any();
@@ -135,22 +150,21 @@ pub async fn reconcile(
     }
 }
 
-/// Writes the status of all streams. Runs last, because unreachable pods delay it.
+/// Writes the status of all streams.
 pub async fn write_statuses(
     streams: &StreamController,
     reconciled: ReconciledStreams,
     pools: Option<&Conditions>,
 ) {
-    let disk_report = streams.disks.refresh().await;
-    let before = &*disk_report.catalog_before;
-    let reports = &query_leaders(&streams.pods, before, disk_report.disks.clone()).await;
+    // The first report starts another reconcile.
+    let Some(report) = &streams.health.latest() else {
+        return;
+    };
     let writes = reconciled
         .decisions
         .iter()
         .map(|(name, decision)| async move {
-            if let Err(failure) =
-                write_status(streams, name, decision, pools, before, reports).await
-            {
+            if let Err(failure) = write_status(streams, name, decision, pools, report).await {
                 warn!(stream = name, %failure, "status of stream not written, retrying");
             }
         });

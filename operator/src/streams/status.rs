@@ -3,21 +3,23 @@
 use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, record};
 use anabranch_crds::schedule::Schedule;
 use anabranch_crds::{DataStream, Time};
-use anabranch_domain::catalog::{Shard, Stream, StreamStatus};
+use anabranch_domain::catalog::{Stream, StreamStatus};
 
 use super::plan::Decision;
 
 /// The observed state of a stream, apart from its catalog entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ObservedHealth {
-    /// Shards without a reachable leader.
-    pub(super) unreachable: Vec<String>,
-    /// Shards whose log is missing on their pods' disks, with their hash key ranges.
-    pub(super) lost: Vec<String>,
+    /// The condition `Ready`, if shards refuse writes.
+    pub(super) not_ready: Option<ConditionUpdate>,
+    /// Shards of which no replica has the log, with their hash key ranges.
+    pub(super) lost: String,
+    /// The same, if a minority has it.
+    pub(super) majority_lost: String,
     /// Pods that refuse puts because their disk is almost full.
-    pub(super) low_disks: Vec<String>,
-    /// Shards with fewer replicas than requested, with the number that they have.
-    pub(super) missing_replicas: Vec<String>,
+    pub(super) low_disks: String,
+    /// The shards with too few caught-up replicas, and why.
+    pub(super) under_replication: Option<String>,
     /// The condition `Degraded` of the stream's pool, if it is true.
     pub(super) pool_problem: Option<(Reason, String)>,
     /// Moves in the stream's own pool.
@@ -119,29 +121,10 @@ fn ready(stream: Option<&Stream>, decision: &Decision, health: &ObservedHealth) 
             ConditionUpdate::does_not_hold(kind, Reason::Deleting, "the stream is being deleted")
         }
         StreamStatus::Active | StreamStatus::Updating => {
-            if !health.lost.is_empty() {
-                ConditionUpdate::does_not_hold(
-                    kind,
-                    Reason::DiskLost,
-                    "records are lost: see the condition DataLost",
-                )
-            } else if health.unreachable.is_empty() {
-                let shards = stream.open_shard_count();
-                ConditionUpdate::holds(
-                    kind,
-                    Reason::AsExpected,
-                    format!("all {shards} open shards take puts"),
-                )
-            } else {
-                ConditionUpdate::does_not_hold(
-                    kind,
-                    Reason::NoLeader,
-                    format!(
-                        "no leader is reachable for {}: puts to these shards wait",
-                        health.unreachable.join(", ")
-                    ),
-                )
-            }
+            health.not_ready.clone().unwrap_or_else(|| {
+                let text = format!("all {} open shards take puts", stream.open_shard_count());
+                ConditionUpdate::holds(kind, Reason::AsExpected, text)
+            })
         }
     }
 }
@@ -197,24 +180,18 @@ fn progressing(
 
 fn degraded(health: &ObservedHealth) -> ConditionUpdate {
     let kind = ConditionType::Degraded;
-    if let Some((reason, text)) = &health.pool_problem {
-        return ConditionUpdate::holds(kind, *reason, text.clone());
-    }
-    if health.missing_replicas.is_empty() {
-        return ConditionUpdate::does_not_hold(
+    match (&health.under_replication, &health.pool_problem) {
+        (Some(own), Some((_, of_pool))) => {
+            ConditionUpdate::holds(kind, Reason::ReplicasMissing, format!("{own}. {of_pool}"))
+        }
+        (Some(own), None) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, own.clone()),
+        (None, Some((reason, text))) => ConditionUpdate::holds(kind, *reason, text.clone()),
+        (None, None) => ConditionUpdate::does_not_hold(
             kind,
             Reason::NotDetected,
-            "every shard has the requested number of replicas",
-        );
-    }
-    ConditionUpdate::holds(
-        kind,
-        Reason::ReplicasMissing,
-        format!(
-            "replicas are missing: {}. New replicas are copied from the others, so keep the volumes of all pods until then",
-            health.missing_replicas.join(", ")
+            "every shard has the requested number of replicas, and they are caught up",
         ),
-    )
+    }
 }
 
 fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
@@ -231,34 +208,38 @@ fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
         Reason::BelowReserve,
         format!(
             "the disks of {} are almost full, so their shards reject puts: increase storage.size or shorten the retention",
-            health.low_disks.join(", ")
+            health.low_disks
         ),
     )
-}
-
-/// A shard's ID and hash key range.
-pub(super) fn describe_shard(shard: &Shard) -> String {
-    let range = shard.range;
-    format!("{} ({}…{})", shard.id, range.start(), range.end())
 }
 
 fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
     let kind = ConditionType::DataLost;
-    if health.lost.is_empty() {
+    let ObservedHealth {
+        lost,
+        majority_lost,
+        ..
+    } = health;
+    let mut texts = Vec::new();
+    if !lost.is_empty() {
+        texts.push(format!(
+            "the records of {lost} are lost with the volumes of their pods: restore the volumes, or delete the stream and create it again"
+        ));
+    }
+    if !majority_lost.is_empty() {
+        texts.push(format!(
+            "most replicas of {majority_lost} are lost, and the others may lack the latest records: keep the remaining volumes, and \
+             see docs/runbooks/data-lost.md"
+        ));
+    }
+    if texts.is_empty() {
         return ConditionUpdate::does_not_hold(
             kind,
             Reason::NotDetected,
-            "the records of every shard are present",
+            "no shard is known to have lost records",
         );
     }
-    ConditionUpdate::holds(
-        kind,
-        Reason::DiskLost,
-        format!(
-            "the records of {} are lost with the volumes of their pods: restore the volumes, or delete the stream and create it again",
-            health.lost.join(", ")
-        ),
-    )
+    ConditionUpdate::holds(kind, Reason::DiskLost, texts.join("; "))
 }
 
 #[cfg(test)]
@@ -289,7 +270,7 @@ mod tests {
     #[test]
     fn missing_replicas_are_reported() {
         let health = ObservedHealth {
-            missing_replicas: vec!["shardId-000000000000 has 2 of 3".to_owned()],
+            under_replication: Some("shardId-000000000000 has 2 of 3".to_owned()),
             ..ObservedHealth::default()
         };
         let conditions = conditions_of(&Decision::None, &health);
@@ -301,7 +282,7 @@ mod tests {
     #[test]
     fn lost_shards_are_reported_with_their_ranges() {
         let health = ObservedHealth {
-            lost: vec!["shardId-000000000000 (0…9)".to_owned()],
+            lost: "shardId-000000000000 (0…9)".to_owned(),
             ..ObservedHealth::default()
         };
         let conditions = conditions_of(&Decision::None, &health);

@@ -1,0 +1,115 @@
+//! Turns the health of shards into the conditions `Ready` and `Degraded` of a shard, a stream or a pool. Pure.
+
+use std::collections::BTreeSet;
+
+use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
+use anabranch_domain::health::{VoterState, Writes};
+
+use super::ObservedShard;
+
+/// Shards or pods named in a message. More are counted.
+const NAMED_MAX: usize = 20;
+
+/// `Ready=False`, if one of `shards` has refused writes for a while. The message names the shards with the worst cause.
+pub fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
+    // A closed shard takes no puts anyway, and a full disk does not keep it from being read.
+    let matters = |it: &&ObservedShard| it.is_unavailable() || it.shard.status.is_routable();
+    let shards = shards.iter().copied().filter(matters);
+    let causes = shards.clone().map(|it| it.lasting_writes);
+    let worst = causes.filter(|it| *it != Writes::Accepted).max()?;
+    let affected: Vec<_> = shards.filter(|it| it.lasting_writes == worst).collect();
+    let (names, faults) = (shard_names(&affected), faults(&affected));
+    let (reason, text) = match worst {
+        Writes::Accepted => return None,
+        Writes::StorageLow => (
+            Reason::BelowReserve,
+            format!(
+                "the disk of the leader is almost full for {names}: puts to these shards are rejected"
+            ),
+        ),
+        Writes::NoLeader => (
+            Reason::NoLeader,
+            format!(
+                "no leader is elected for {names}: puts to these shards fail. Check the network between the shard pods"
+            ),
+        ),
+        Writes::NoMajority => (
+            Reason::NoLeader,
+            format!(
+                "no majority of the replicas is reachable for {names} ({faults}): puts to these shards fail"
+            ),
+        ),
+        Writes::MajorityLost | Writes::Lost => (
+            Reason::DiskLost,
+            format!(
+                "too many volumes are lost for {names} ({faults}): see the condition DataLost of the stream"
+            ),
+        ),
+    };
+    Some(ConditionUpdate::does_not_hold(
+        ConditionType::Ready,
+        reason,
+        text,
+    ))
+}
+
+/// What keeps `shards` from having all their replicas caught up. Each comes with its replication factor.
+pub fn under_replication<'a>(
+    shards: impl Iterator<Item = (&'a ObservedShard, u32)>,
+) -> Option<String> {
+    let affected: Vec<_> = shards
+        .filter(|(it, factor)| it.is_under_replicated(*factor))
+        .collect();
+    let counts = affected.iter().map(|(it, factor)| {
+        let wanted = it.health.voters.len().max(*factor as usize);
+        format!("{} has {} of {wanted}", it.name(), it.health.caught_up())
+    });
+    let counts = list(counts);
+    let affected: Vec<_> = affected.iter().map(|(shard, _)| *shard).collect();
+    let cause = match faults(&affected) {
+        _ if affected.is_empty() => return None,
+        faults if faults.is_empty() => "more are added if the pool has enough pods".to_owned(),
+        faults => faults,
+    };
+    Some(format!(
+        "too few replicas are reachable and caught up: {counts} ({cause}). Keep the other pods and their volumes until this ends"
+    ))
+}
+
+/// The conditions of a `Shard` object.
+pub(super) fn of_shard(shard: &ObservedShard, factor: u32) -> [ConditionUpdate; 2] {
+    let ready = not_ready(&[shard]).unwrap_or_else(|| {
+        let text = "a majority of the replicas is reachable";
+        ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
+    });
+    let kind = ConditionType::Degraded;
+    let degraded = match under_replication([(shard, factor)].into_iter()) {
+        Some(text) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, text),
+        None => {
+            ConditionUpdate::does_not_hold(kind, Reason::NotDetected, "every replica is caught up")
+        }
+    };
+    [ready, degraded]
+}
+
+fn shard_names(shards: &[&ObservedShard]) -> String {
+    list(shards.iter().map(|it| it.name()))
+}
+
+/// Each faulty pod once.
+fn faults(shards: &[&ObservedShard]) -> String {
+    let voters = shards.iter().flat_map(|it| &it.health.voters);
+    let faulty = voters.filter(|voter| voter.state != VoterState::CaughtUp);
+    list(faulty.map(ToString::to_string))
+}
+
+/// Sorted, without repetitions, and of bounded length.
+pub fn list(names: impl Iterator<Item = String>) -> String {
+    let all: BTreeSet<String> = names.collect();
+    let more = all.len().saturating_sub(NAMED_MAX);
+    let mut named: Vec<_> = all.into_iter().take(NAMED_MAX).collect();
+    if more > 0 {
+        named.push(format!("{more} more"));
+    }
+    named.join(", ")
+}

@@ -1,0 +1,128 @@
+//! A stream with one shard on three pods, observed round by round.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anabranch_domain::catalog::{
+    Account, CreateStream, Shard, Snapshot, Stream, StreamBecameActive, StreamMode,
+};
+use anabranch_domain::health::{PodReport, ReplicaReport};
+use anabranch_domain::quota::Limits;
+use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamName, StreamUid, Timestamp};
+
+use super::HealthReport;
+use super::tracker::{Answer, Tracker};
+
+pub(crate) const SHARD: ShardUid = ShardUid::from_bits(1);
+const NOW: Timestamp = Timestamp::from_secs(1_700_000_000);
+
+pub(crate) fn pod(ordinal: u64) -> PodName {
+    format!("p-{ordinal}").parse().expect("a pod's name")
+}
+
+pub(crate) struct Observer {
+    /// What the pods answer in the next round.
+    pub(crate) pods: BTreeMap<PodName, PodReport>,
+    /// The catalog from before the requests of the next round.
+    pub(crate) catalog_before: Arc<Snapshot>,
+    pub(crate) catalog: Arc<Snapshot>,
+    tracker: Tracker,
+    now: Instant,
+}
+
+impl Observer {
+    /// Pod 0 leads, and all have 100 records.
+    pub(crate) fn new() -> Self {
+        let voters = (0..3).map(|node| ReplicaId {
+            node,
+            pod: pod(node),
+        });
+        let replica = ReplicaReport {
+            next_ordinal: 100,
+            leader: Some(pod(0)),
+            voters: voters.collect(),
+        };
+        let report = |node| PodReport {
+            node,
+            replicas: BTreeMap::from([(SHARD, Some(replica.clone()))]),
+            ..PodReport::default()
+        };
+        let catalog = Arc::new(catalog());
+        Self {
+            pods: (0..3).map(|node| (pod(node), report(node))).collect(),
+            catalog_before: Arc::clone(&catalog),
+            catalog,
+            tracker: Tracker::default(),
+            now: Instant::now(),
+        }
+    }
+
+    pub(crate) fn stream(&self) -> &Stream {
+        self.catalog.streams.get("clicks").expect("the stream")
+    }
+
+    pub(crate) fn replica(&mut self, ordinal: u64) -> &mut ReplicaReport {
+        let report = self.pods.get_mut(&pod(ordinal)).expect("a pod");
+        let replica = report.replicas.get_mut(&SHARD).and_then(Option::as_mut);
+        replica.expect("a replica")
+    }
+
+    /// The report of the last of `count` rounds, two seconds apart.
+    pub(crate) fn rounds(&mut self, count: usize) -> HealthReport {
+        let reports = (0..count).map(|_| self.round());
+        reports.reduce(|_, later| later).expect("a round")
+    }
+
+    fn round(&mut self) -> HealthReport {
+        self.now += Duration::from_secs(2);
+        for pod in (0..3).map(pod) {
+            let answer = Answer {
+                asked_at: self.now,
+                catalog_before: Arc::clone(&self.catalog_before),
+                report: self.pods.get(&pod).cloned(),
+            };
+            self.tracker.record(pod, answer);
+        }
+        self.tracker
+            .report(&self.catalog, |_| BTreeMap::new(), (self.now, NOW))
+    }
+}
+
+pub(crate) fn empty_catalog() -> Snapshot {
+    let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+    let account = Account::new(id.expect("an account"), region.expect("a region"));
+    Snapshot::new(account, Limits::unlimited())
+}
+
+fn catalog() -> Snapshot {
+    let name: StreamName = "clicks".parse().expect("a name");
+    let uid = StreamUid::from_bits(1);
+    let create = CreateStream {
+        name: name.clone(),
+        uid,
+        mode: StreamMode::Provisioned,
+        shard_uids: vec![SHARD],
+        tags: BTreeMap::new(),
+        max_record_size_kib: None,
+        warm_throughput_mibps: None,
+        record_distribution: None,
+    };
+    let created = empty_catalog()
+        .apply(&create.into(), NOW)
+        .expect("accepted")
+        .0;
+    let active = StreamBecameActive {
+        name: name.clone(),
+        uid,
+    };
+    let mut catalog = created.apply(&active.into(), NOW).expect("accepted").0;
+    let mut stream = Stream::clone(&catalog.streams[&name]);
+    let placed = Shard {
+        replicas: (0..3).map(pod).collect(),
+        ..Shard::clone(stream.shards.values().next().expect("a shard"))
+    };
+    stream.shards.insert(placed.id, placed.into());
+    catalog.streams.insert(name, stream.into());
+    catalog
+}

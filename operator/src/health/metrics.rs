@@ -1,0 +1,75 @@
+//! Metrics of the health of shards, by stream.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anabranch_domain::health::Writes;
+use prometheus::{IntGaugeVec, Opts, Registry};
+
+use super::ObservedShard;
+
+#[derive(Debug, Clone)]
+pub struct HealthMetrics {
+    under_replicated: IntGaugeVec,
+    unavailable: IntGaugeVec,
+    lost: IntGaugeVec,
+    /// The streams that have series.
+    streams: Arc<Mutex<BTreeSet<String>>>,
+}
+
+impl HealthMetrics {
+    pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let labels = &["stream"];
+        let under_replicated = Opts::new(
+            "anabranch_operator_shards_under_replicated",
+            "Shards with a voter that is down or behind, or with fewer voters than their replication factor",
+        );
+        let unavailable = Opts::new(
+            "anabranch_operator_shards_unavailable",
+            "Shards in which no majority of the voters follows a leader",
+        );
+        let lost = Opts::new(
+            "anabranch_operator_shards_lost",
+            "Shards of which a majority of the voters has lost the log",
+        );
+        let metrics = Self {
+            under_replicated: IntGaugeVec::new(under_replicated, labels)?,
+            unavailable: IntGaugeVec::new(unavailable, labels)?,
+            lost: IntGaugeVec::new(lost, labels)?,
+            streams: Arc::default(),
+        };
+        for gauge in metrics.gauges() {
+            registry.register(Box::new(gauge.clone()))?;
+        }
+        Ok(metrics)
+    }
+
+    fn gauges(&self) -> [&IntGaugeVec; 3] {
+        [&self.under_replicated, &self.unavailable, &self.lost]
+    }
+
+    /// Each shard comes with its replication factor. The series of other streams disappear.
+    pub(super) fn update<'a>(&self, shards: impl Iterator<Item = (&'a ObservedShard, u32)>) {
+        let mut counts = BTreeMap::<&str, [i64; 3]>::new();
+        for (shard, factor) in shards {
+            let [under_replicated, unavailable, lost] =
+                counts.entry(shard.stream.as_str()).or_default();
+            *under_replicated += i64::from(shard.is_under_replicated(factor));
+            *unavailable += i64::from(shard.is_unavailable());
+            *lost += i64::from(shard.lasting_writes >= Writes::MajorityLost);
+        }
+        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        for (index, gauge) in self.gauges().into_iter().enumerate() {
+            for (stream, counts) in &counts {
+                gauge.with_label_values(&[stream]).set(counts[index]);
+            }
+            for deleted in streams
+                .iter()
+                .filter(|it| !counts.contains_key(it.as_str()))
+            {
+                let _ = gauge.remove_label_values(&[deleted]);
+            }
+        }
+        *streams = counts.into_keys().map(str::to_owned).collect();
+    }
+}

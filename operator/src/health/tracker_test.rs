@@ -1,0 +1,81 @@
+use std::sync::Arc;
+
+use anabranch_domain::health::Writes;
+
+use super::fixture::{Observer, SHARD, empty_catalog, pod};
+
+#[test]
+fn a_busy_shard_whose_replicas_never_agree_is_healthy() {
+    let mut observer = Observer::new();
+    for round in 1..10 {
+        for ordinal in 0..3 {
+            observer.replica(ordinal).next_ordinal = round * 1_000 - ordinal * 300;
+        }
+        let report = observer.rounds(1);
+        assert!(!report.shards[&SHARD].has_lasting_fault);
+        // The first round has nothing to compare with.
+        assert_eq!(report.blockers(&pod(0)).is_empty(), round > 1);
+    }
+}
+
+#[test]
+fn a_fault_blocks_a_stop_at_once_and_is_reported_when_it_lasts() {
+    let mut observer = Observer::new();
+    observer.rounds(2);
+    let away = observer.pods.remove(&pod(2)).expect("a pod");
+    let first = observer.rounds(1);
+    assert_eq!(
+        first.blockers(&pod(1)),
+        ["clicks/shardId-000000000000: 2 of 3 voters are caught up (p-2 is unreachable)"]
+    );
+    assert!(!observer.rounds(1).shards[&SHARD].has_lasting_fault);
+    assert!(observer.rounds(1).shards[&SHARD].has_lasting_fault);
+    observer.replica(0).next_ordinal = 200;
+    observer.replica(1).next_ordinal = 200;
+    observer.rounds(1);
+    observer.pods.insert(pod(2), away);
+    let back = observer.rounds(1);
+    assert!(back.shards[&SHARD].has_lasting_fault, "it is behind");
+    assert!(!back.blockers(&pod(1)).is_empty());
+    observer.replica(2).next_ordinal = 200;
+    assert!(!observer.rounds(1).shards[&SHARD].has_lasting_fault);
+}
+
+#[test]
+fn an_election_is_reported_only_if_it_does_not_end() {
+    let mut observer = Observer::new();
+    observer.rounds(1);
+    (0..3).for_each(|ordinal| observer.replica(ordinal).leader = None);
+    assert_eq!(
+        observer.rounds(2).shards[&SHARD].lasting_writes,
+        Writes::Accepted
+    );
+    assert_eq!(
+        observer.rounds(1).shards[&SHARD].lasting_writes,
+        Writes::NoLeader
+    );
+}
+
+#[test]
+fn a_new_operator_reports_dead_pods_in_its_first_round() {
+    let mut observer = Observer::new();
+    observer.pods.retain(|it, _| *it == pod(0));
+    let report = observer.rounds(1);
+    assert!(report.shards[&SHARD].has_lasting_fault && report.shards[&SHARD].is_unavailable());
+}
+
+#[test]
+fn a_shard_that_is_newer_than_the_answers_is_not_lost() {
+    let mut observer = Observer::new();
+    observer.catalog_before = Arc::new(empty_catalog());
+    observer
+        .pods
+        .values_mut()
+        .for_each(|it| it.replicas.clear());
+    let report = observer.rounds(4);
+    assert!(report.shards.is_empty());
+    assert_eq!(
+        report.blockers(&pod(0)),
+        ["clicks/shardId-000000000000: not observed yet"]
+    );
+}

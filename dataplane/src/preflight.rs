@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anabranch_crds::Manifests;
 use anabranch_domain::AccountId;
-use anabranch_gateway::CredentialsFile;
+use anabranch_gateway::{CredentialsFile, IssuerKeysFile};
 use anabranch_net::{Source as _, TlsFiles};
 
 use crate::standalone::StandaloneOptions;
@@ -19,6 +19,9 @@ pub(crate) async fn check_standalone(
 ) -> anyhow::Result<()> {
     if let Authentication::Credentials(path) = &options.authentication {
         CredentialsFile::new(path, account).load()?;
+    }
+    if let Some(path) = &options.web_identity.keys {
+        IssuerKeysFile(path.clone()).load()?;
     }
     if let Some(tls) = &options.tls {
         TlsFiles::new(&tls.certificate, &tls.key).load()?;

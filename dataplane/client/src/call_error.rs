@@ -71,6 +71,14 @@ impl CallError {
         }
     }
 
+    /// Whether the service does not know the access key, or has another secret for it. The call had no effect.
+    pub(crate) fn is_rejected_key(&self) -> bool {
+        matches!(
+            self.kind(),
+            Some("UnrecognizedClientException" | "InvalidSignatureException")
+        )
+    }
+
     /// Whether a retry may succeed. The failed call may already have taken effect.
     pub fn is_transient(&self) -> bool {
         match self {

@@ -67,7 +67,7 @@ impl Credentials {
     }
 
     /// Emulators and `--allow-anonymous` accept any credentials, but refuse a request without a signature.
-    fn placeholder() -> Self {
+    pub(crate) fn placeholder() -> Self {
         Self {
             access_key_id: "anabranch".to_owned(),
             secret_access_key: "anabranch".to_owned(),

@@ -1,5 +1,6 @@
 //! The client: encodes, signs and sends a request, decodes the response, and retries where that is safe.
 
+use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use anabranch_wire::service::OWN_TARGET_PREFIX;
@@ -28,6 +29,13 @@ const RETRIES_MAX: u32 = 8;
 /// The pause before the first retry. It doubles with each retry, up to `RETRY_BACKOFF_MAX`.
 const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(100);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(3);
+
+/// The pauses after a server has rejected credentials that rotate. Server and client get a new key at different times.
+const ROTATION_BACKOFF: [Duration; 3] = [
+    Duration::from_millis(100),
+    Duration::from_millis(500),
+    Duration::from_secs(2),
+];
 
 /// An operation of Kinesis, or one of Anabranch's own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +93,9 @@ pub enum KeyOrder {
 #[derive(Debug)]
 pub struct Kinesis {
     connections: Connections,
-    signer: Signer,
+    signer: RwLock<Signer>,
+    /// Empty unless the credentials rotate.
+    rotation_backoff: &'static [Duration],
     codec: Codec,
     timeout: Duration,
 }
@@ -94,7 +104,8 @@ impl Kinesis {
     pub fn new(connections: Connections, signer: Signer, codec: Codec, timeout: Duration) -> Self {
         Self {
             connections,
-            signer,
+            signer: RwLock::new(signer),
+            rotation_backoff: &[],
             codec,
             timeout,
         }
@@ -113,6 +124,19 @@ impl Kinesis {
         let connections = Connections::new(endpoint, tls, Protocol::Http1);
         let signer = Signer::new(credentials.into(), Scope::kinesis(region));
         Ok(Self::new(connections, signer, Codec::Cbor, TIMEOUT))
+    }
+
+    /// Repeats calls whose credentials are rejected, because [`Kinesis::replace_credentials`] may be about to happen.
+    #[must_use]
+    pub fn expecting_rotation(mut self) -> Self {
+        self.rotation_backoff = &ROTATION_BACKOFF;
+        self
+    }
+
+    /// Signs all further requests with these credentials.
+    pub fn replace_credentials(&self, credentials: Credentials) {
+        let mut signer = self.signer.write().unwrap_or_else(PoisonError::into_inner);
+        *signer = signer.with_credentials(credentials.into());
     }
 
     /// Calls an operation and decodes its output. Retries throttled calls, and reads also after transient errors.
@@ -212,6 +236,20 @@ impl Kinesis {
     }
 
     async fn send(&self, operation: Operation, body: Bytes) -> Result<Response<Bytes>, CallError> {
+        for pause in self.rotation_backoff {
+            match self.exchange(operation, body.clone()).await {
+                Err(error) if error.is_rejected_key() => tokio::time::sleep(*pause).await,
+                result => return result,
+            }
+        }
+        self.exchange(operation, body).await
+    }
+
+    async fn exchange(
+        &self,
+        operation: Operation,
+        body: Bytes,
+    ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
             let (response, sender) = self.open(operation, body).await?;
             let (head, body) = self.read(operation, response, sender).await?;
@@ -329,6 +367,8 @@ impl Kinesis {
                 .expect("an endpoint forms a valid URL"),
         };
         self.signer
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
             .sign(
                 &Method::POST,
                 &uri,

@@ -36,7 +36,7 @@ impl AuditedCall {
         let kind = error.map(|error| error.kind);
         self.outcome = match kind {
             None => "succeeded",
-            Some(ErrorKind::AccessDeniedException) => "denied",
+            Some(ErrorKind::AccessDeniedException | ErrorKind::AccessDenied) => "denied",
             Some(_) => "failed",
         };
         self.error = kind.map(ErrorKind::name);

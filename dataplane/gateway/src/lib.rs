@@ -19,10 +19,13 @@ mod request;
 mod routing;
 mod services;
 mod sign_outs;
+mod token_keys;
 
 pub use audit::AuditedCall;
 pub use aws_services::send_to_tables;
-pub use credentials::{CredentialsFile, KeySource, SharedKeys};
+pub use credentials::{
+    CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, SharedKeys, WebIdentity,
+};
 pub use fanout::{EventStream, Subscriptions, store_positions};
 pub use http::{Authenticator, BodyBudget, Gateway, is_read_only};
 pub use metrics::Metrics;
@@ -30,3 +33,4 @@ pub use operations::{OperationOutput, dispatch};
 pub use request::CallRates;
 pub use services::Services;
 pub use sign_outs::SessionId;
+pub use token_keys::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};

@@ -9,12 +9,12 @@ use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
 use anabranch_process::{Clock, Entropy};
 use anabranch_shard_api::{KeyFile, ShardClient, StateClient, StateError};
-use anabranch_wire::opaque_token::TokenKey;
 use anabranch_wire::{ApiError, ErrorKind};
 
 use crate::fanout::Subscriptions;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
+use crate::token_keys::TokenKeys;
 
 /// Everything that an operation may use.
 pub struct Services {
@@ -23,7 +23,7 @@ pub struct Services {
     /// The open `SubscribeToShard` streams of this process.
     pub subscriptions: Arc<Subscriptions>,
     /// Encrypts and decrypts shard iterators and page tokens.
-    pub token_key: TokenKey,
+    pub token_key: Arc<TokenKeys>,
     /// The keys for encryption at rest.
     pub keys: Arc<KeyFile>,
     pub clock: Arc<dyn Clock>,

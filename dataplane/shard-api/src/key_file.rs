@@ -16,8 +16,9 @@ use std::sync::Arc;
 
 use anabranch_domain::names::KeyId;
 use anabranch_process::Entropy;
-use anabranch_store::entry::{KeyRing, RecordKey};
+use anabranch_store::entry::{KeyFingerprint, KeyRing, RecordKey};
 use anabranch_user_files::{Yaml, YamlError, read_text};
+use arc_swap::ArcSwap;
 use base64_simd::STANDARD;
 use serde::Deserialize;
 
@@ -26,11 +27,19 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// AES-256.
 const KEY_BYTES: usize = 32;
 
+/// The keys in use. [`KeyRotation`](crate::KeyRotation) replaces them when the file changes.
 #[derive(Debug)]
 pub struct KeyFile {
-    default: Option<Arc<RecordKey>>,
-    by_id: BTreeMap<String, Arc<RecordKey>>,
-    ring: KeyRing,
+    pub(crate) path: Option<PathBuf>,
+    pub(crate) current: ArcSwap<Keys>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Keys {
+    pub(crate) default: Option<Arc<RecordKey>>,
+    pub(crate) by_id: BTreeMap<String, Arc<RecordKey>>,
+    /// Also the retired ones.
+    pub(crate) all: Vec<Arc<RecordKey>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -74,23 +83,16 @@ impl KeyFile {
     /// Without keys, every `StartStreamEncryption` is refused.
     pub fn none() -> Self {
         Self {
-            default: None,
-            by_id: BTreeMap::new(),
-            ring: KeyRing::new(),
+            path: None,
+            current: ArcSwap::default(),
         }
     }
 
     pub fn read(path: &Path) -> Result<Self, KeyFileError> {
-        let text = read_text(path, FILE_BYTES_MAX).map_err(|source| KeyFileError::Io {
-            action: "read",
-            path: path.to_owned(),
-            source,
-        })?;
-        let contents: Contents = Yaml::parse(&text).map_err(|error| KeyFileError::Form {
-            path: path.to_owned(),
-            reason: error.redacted(),
-        })?;
-        Self::from_contents(&contents, path)
+        Ok(Self {
+            path: Some(path.to_owned()),
+            current: ArcSwap::from_pointee(Keys::read(path)?),
+        })
     }
 
     /// Reads the keys in `path`. If the file does not exist, creates it with a new default key.
@@ -111,6 +113,31 @@ impl KeyFile {
         Self::read(path)
     }
 
+    /// The key that encrypts new records of a stream with key id `id`. `None` if no key matches.
+    pub fn encryption_key(&self, id: &KeyId) -> Option<Arc<RecordKey>> {
+        self.current.load().encryption_key(id.as_str()).cloned()
+    }
+
+    /// All keys, for decryption.
+    pub fn ring(&self) -> KeyRing {
+        self.current.load().ring()
+    }
+}
+
+impl Keys {
+    pub(crate) fn read(path: &Path) -> Result<Self, KeyFileError> {
+        let text = read_text(path, FILE_BYTES_MAX).map_err(|source| KeyFileError::Io {
+            action: "read",
+            path: path.to_owned(),
+            source,
+        })?;
+        let contents: Contents = Yaml::parse(&text).map_err(|error| KeyFileError::Form {
+            path: path.to_owned(),
+            reason: error.redacted(),
+        })?;
+        Self::from_contents(&contents, path)
+    }
+
     fn from_contents(contents: &Contents, path: &Path) -> Result<Self, KeyFileError> {
         let parse = |which: String, text: &str| match decode_key(text) {
             Some(key) => Ok(Arc::new(key)),
@@ -119,7 +146,7 @@ impl KeyFile {
                 which,
             }),
         };
-        let mut ring = KeyRing::new();
+        let mut all = Vec::new();
         let default = contents
             .default
             .as_ref()
@@ -130,29 +157,30 @@ impl KeyFile {
             by_id.insert(id.clone(), parse(format!("the key `{id}`"), text)?);
         }
         for (place, text) in contents.retired.iter().enumerate() {
-            ring.add(parse(format!("retired key {}", place + 1), text)?);
+            all.push(parse(format!("retired key {}", place + 1), text)?);
         }
-        for key in by_id.values().chain(&default) {
-            ring.add(Arc::clone(key));
-        }
+        all.extend(by_id.values().chain(&default).cloned());
         Ok(Self {
             default,
             by_id,
-            ring,
+            all,
         })
     }
 
-    /// The key that encrypts new records of a stream with key id `id`. `None` if no key matches.
-    pub fn encryption_key(&self, id: &KeyId) -> Option<Arc<RecordKey>> {
-        self.by_id
-            .get(id.as_str())
-            .or(self.default.as_ref())
-            .map(Arc::clone)
+    pub(crate) fn encryption_key(&self, id: &str) -> Option<&Arc<RecordKey>> {
+        self.by_id.get(id).or(self.default.as_ref())
     }
 
-    /// All keys, for decryption.
-    pub fn ring(&self) -> KeyRing {
-        self.ring.clone()
+    pub(crate) fn fingerprints(&self) -> impl Iterator<Item = KeyFingerprint> {
+        self.all.iter().map(|key| key.fingerprint())
+    }
+
+    pub(crate) fn ring(&self) -> KeyRing {
+        let mut ring = KeyRing::new();
+        for key in &self.all {
+            ring.add(Arc::clone(key));
+        }
+        ring
     }
 }
 

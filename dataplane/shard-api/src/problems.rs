@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{PodName, ShardUid};
-use anabranch_store::entry::KeyFingerprint;
+use anabranch_store::entry::{KeyFingerprint, KeyRing};
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
@@ -60,7 +60,7 @@ impl ServerProblem {
     pub fn of_missing_key(key: KeyFingerprint) -> Self {
         Self::error(
             format!("Records cannot be read, because the key file lacks their key {key}."),
-            "Add the earlier key to `retired` in the key file, and restart. Keep the present keys: newer records may need them.",
+            "Add the earlier key to `retired` in the key file. Keep the present keys: newer records may need them.",
         )
     }
 
@@ -96,6 +96,10 @@ impl MissingKeys {
 
     pub(crate) fn note(&self, shard: ShardUid, key: KeyFingerprint) {
         self.lock().insert(shard, (key, Instant::now()));
+    }
+
+    pub(crate) fn forget_those_in(&self, keys: &KeyRing) {
+        self.lock().retain(|_, (key, _)| keys.get(*key).is_none());
     }
 
     fn problems(&self) -> Vec<ServerProblem> {

@@ -12,6 +12,7 @@ use anabranch_domain::catalog::Shard;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_net::{Connector, MESSAGE_BYTES_MAX, Tcp};
 use anabranch_store::entry::KeyRing;
+use arc_swap::ArcSwap;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -25,7 +26,7 @@ pub(crate) type Client = ShardServiceClient<Channel>;
 /// Implements [`ShardClient`] and [`ShardLogs`](crate::ShardLogs) for shards on shard pods.
 pub struct RemoteShards {
     pub(crate) addresses: PodAddresses,
-    pub(crate) keys: Arc<KeyRing>,
+    pub(crate) keys: ArcSwap<KeyRing>,
     pub(crate) missing_keys: MissingKeys,
     connector: Arc<dyn Connector>,
     clients: Mutex<HashMap<PodName, Connection>>,
@@ -55,12 +56,18 @@ impl RemoteShards {
     ) -> Self {
         Self {
             addresses,
-            keys: Arc::new(keys),
+            keys: ArcSwap::from_pointee(keys),
             missing_keys: MissingKeys::default(),
             connector,
             clients: Mutex::default(),
             leaders: Mutex::default(),
         }
+    }
+
+    /// Replaces the keys that decrypt records.
+    pub fn reload_keys(&self, keys: KeyRing) {
+        self.missing_keys.forget_those_in(&keys);
+        self.keys.store(Arc::new(keys));
     }
 
     /// The client for the presumed leader.

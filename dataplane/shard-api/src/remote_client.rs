@@ -127,15 +127,16 @@ impl RemoteShards {
     fn batch(&self, shard: &Shard, response: pb::ReadResponse) -> Result<ReadBatch, ReadError> {
         use pb::read_response::Outcome;
         match response.outcome {
-            Some(Outcome::Batch(batch)) => messages::batch_from(shard.uid, batch, &self.keys)
-                .map_err(|error| {
+            Some(Outcome::Batch(batch)) => {
+                messages::batch_from(shard.uid, batch, &self.keys.load()).map_err(|error| {
                     if let BatchError::Entry(entry) = &error
                         && let EntryFault::MissingKey(key) = entry.fault
                     {
                         self.missing_keys.note(shard.uid, key);
                     }
                     ReadError::Unavailable(error.to_string())
-                }),
+                })
+            }
             Some(Outcome::Throttled(_)) => Err(ReadError::Throttled),
             Some(Outcome::Refused(refused)) if refused.is_damage => {
                 Err(ReadError::Damaged(refused.text))

@@ -3,6 +3,7 @@
 //! Only lasting causes count: damage and missing keys. A fault ends when its entry is trimmed or replaced. The store keeps the
 //! indexes of these entries, so that the next start reads them again.
 
+mod keys;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use anabranch_client::command::{Failure, Outcome};
+use anabranch_client::command::{Failure, Outcome, parse_duration};
 use anabranch_net::InternalTlsArgs;
 use clap::Args;
 use clap::builder::TypedValueParser as _;
@@ -61,9 +62,23 @@ pub(super) struct GatewayArgs {
     state_dir: Option<PathBuf>,
 
     /// File with a secret of at least 32 bytes that encrypts shard iterators and page tokens. All gateways of a
-    /// namespace need the same secret to accept each other's tokens [default: a new secret at each start]
+    /// namespace need the same secret to accept each other's tokens. During a rotation, FILE.previous has the
+    /// earlier secret [default: a new secret at each start]
     #[arg(long, value_name = "FILE", env = "ANABRANCH_TOKEN_KEY_FILE")]
     token_key_file: Option<PathBuf>,
+
+    /// Secret that --token-key-file is mounted from. If its entry `key` is missing, the gateway generates it
+    #[arg(
+        long,
+        value_name = "SECRET",
+        env = "ANABRANCH_GENERATE_TOKEN_KEY",
+        requires = "token_key_file"
+    )]
+    generate_token_key: Option<String>,
+
+    /// Secret of an access key. If its entries `accessKeyId` and `secretAccessKey` are missing, the gateway generates them
+    #[arg(long, value_name = "SECRET", env = "ANABRANCH_GENERATE_CREDENTIALS")]
+    generate_credentials: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -82,6 +97,10 @@ pub(super) struct ClusterArgs {
     )]
     shard_port: u16,
 
+    /// How long a new encryption key or token key only decrypts. Use more than a changed Secret takes to reach all pods
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_KEY_ACTIVATION_DELAY", default_value = "3m", value_parser = parse_duration)]
+    key_activation_delay: Duration,
+
     #[command(flatten)]
     internal_tls: InternalTlsArgs,
 }
@@ -91,6 +110,7 @@ impl ClusterArgs {
         ClusterOptions {
             namespace: self.namespace.clone(),
             shard_port: self.shard_port,
+            key_activation_delay: self.key_activation_delay,
             internal_tls: self.internal_tls.options(),
         }
     }
@@ -109,6 +129,9 @@ pub(super) fn run(args: GatewayArgs) -> Result<Outcome, Failure> {
         default_replication_factor: args.default_replication_factor,
         state_dir: args.state_dir,
         token_key_file: args.token_key_file,
+        generate_token_key: args.generate_token_key,
+        generate_credentials: args.generate_credentials,
+        web_identity: args.access.web_identity(),
         tables: args.tables.are_on(),
         authentication: args.access.optional_authentication()?,
         account_id: args.access.account_id.clone(),

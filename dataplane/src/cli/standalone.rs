@@ -19,6 +19,7 @@ use crate::standalone::options::{
     Authentication, BoundOptions, ConsoleMode, ConsoleOptions, ScrubOptions, StorageOptions,
     TableOptions, TlsOptions,
 };
+use crate::standalone::web_identity::WebIdentityOptions;
 
 /// Run a server on this machine
 ///
@@ -209,6 +210,15 @@ pub(super) struct AccessArgs {
     #[arg(long, value_name = "FILE", env = "ANABRANCH_CREDENTIALS")]
     credentials: Option<PathBuf>,
 
+    /// JSON Web Key Set that verifies the ServiceAccount tokens of AssumeRoleWithWebIdentity [default for `anabranch
+    /// gateway`: the keys of its cluster]
+    #[arg(long, value_name = "FILE", env = "ANABRANCH_WEB_IDENTITY_KEYS")]
+    web_identity_keys: Option<PathBuf>,
+
+    /// Audience that these tokens must have [default: anabranch, and anabranch/NAMESPACE for `anabranch gateway`]
+    #[arg(long, value_name = "TEXT", env = "ANABRANCH_WEB_IDENTITY_AUDIENCE")]
+    web_identity_audience: Option<String>,
+
     /// Maximum difference between the date of a signed request and this machine's clock
     #[arg(long, value_name = "TIME", env = "ANABRANCH_CLOCK_SKEW_MAX", default_value = "15m", value_parser = parse_duration)]
     pub(super) clock_skew_max: Duration,
@@ -394,6 +404,7 @@ impl StandaloneArgs {
             runtime_api: self.storage.runtime_api,
             autoscaling: !self.autoscaling.no_autoscaling,
             authentication: self.access.authentication()?,
+            web_identity: self.access.web_identity(),
             tables: TableOptions {
                 are_on: self.tables.are_on(),
                 table_bytes_max: self.table_size.table_size_max,
@@ -436,6 +447,13 @@ impl ListenerArgs {
 }
 
 impl AccessArgs {
+    pub(super) fn web_identity(&self) -> WebIdentityOptions {
+        WebIdentityOptions {
+            keys: self.web_identity_keys.clone(),
+            audience: self.web_identity_audience.clone(),
+        }
+    }
+
     /// The authentication method, or `None` if neither `--credentials` nor `--allow-anonymous` is set.
     pub(super) fn optional_authentication(&self) -> Result<Option<Authentication>, Failure> {
         if self.credentials.is_none() && !self.allow_anonymous {

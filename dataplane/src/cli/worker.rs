@@ -34,6 +34,11 @@ pub(super) struct WorkerArgs {
     #[arg(long, value_name = "NAME", env = "ANABRANCH_POD_NAME")]
     pod_name: String,
 
+    /// Secret with `accessKeyId` and `secretAccessKey`. Changes apply without a restart [default: the access key in the
+    /// environment]
+    #[arg(long, value_name = "SECRET", env = "ANABRANCH_CREDENTIALS_SECRET")]
+    credentials_secret: Option<String>,
+
     /// Address of /healthz, /readyz and /metrics, or `off`
     #[arg(long, value_name = "HOST:PORT", env = "ANABRANCH_ADMIN_LISTEN", default_value = "127.0.0.1:9567", value_parser = parse_optional_listen)]
     admin_listen: OptionalListen,
@@ -49,7 +54,12 @@ pub(super) fn run(args: WorkerArgs) -> Result<Outcome, Failure> {
         namespace: args.namespace,
         name: args.pod_name,
         admin_listen: args.admin_listen.0,
-        kinesis: args.client.connect()?,
+        kinesis: if args.credentials_secret.is_some() {
+            args.client.connect_for_rotation()?
+        } else {
+            args.client.connect()?
+        },
+        credentials_secret: args.credentials_secret,
         log: args.process.log(),
         shutdown_grace: args.process.shutdown_grace,
     };

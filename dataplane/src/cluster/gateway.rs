@@ -1,42 +1,35 @@
 //! The composition root of `anabranch gateway`: the Kinesis API over custom resources and shard pods.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_catalog_kube::{
-    CatalogConfig, CatalogObjects, Client, KubernetesCatalog, LabelledSecret, NewStreamDefaults,
-    Role, TokenReviews, follow_secrets,
+    CatalogConfig, CatalogObjects, Client, KubernetesCatalog, NewStreamDefaults, Role, TokenReviews,
 };
 use anabranch_console::TokenReviewer;
 use anabranch_domain::access::Caller;
-use anabranch_gateway::{
-    Authenticator, BodyBudget, Gateway, KeySource, Metrics, Services, SharedKeys, Subscriptions,
-    store_positions,
-};
+use anabranch_gateway::{BodyBudget, Gateway, Metrics, Services, Subscriptions, store_positions};
 use anabranch_net::{ClientTimeouts, Connections, Connector, TlsFiles, WatchedFile, connector_for};
 use anabranch_process::{
-    Admin, AdminPages, Clock, Entropy, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
+    Admin, AdminPages, Entropy, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
 };
-use anabranch_shard_api::{PodAddresses, RemoteShards, StateClient};
-use anabranch_wire::opaque_token::TokenKey;
-use anyhow::Context;
+use anabranch_shard_api::{KeyRotation, PodAddresses, RemoteShards, StateClient};
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
-use ring::digest::{SHA256, digest};
 use tracing::{info, warn};
 
 use super::GatewayOptions;
+use crate::cluster::access::create_authenticator;
+use crate::cluster::generated_secrets::GeneratedSecret;
 use crate::cluster::process::Process;
-use crate::cluster::state_cache::{CATALOG, KEYS, save_catalog};
+use crate::cluster::state_cache::{CATALOG, save_catalog};
+use crate::cluster::token_key::follow_token_key;
 use crate::standalone::assemble::{PUT_TIME_LIMIT, account};
 use crate::standalone::limits::{call_rates, limits};
 use crate::standalone::options::Authentication;
 use crate::standalone::series_gc::remove_deleted_series;
-use crate::standalone::serve::{
-    ADMIN_CONNECTIONS_MAX, authenticator, bind, bounds, console, spawn_file_watch,
-};
+use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, bind, bounds, console, spawn_file_watch};
 
 /// How long the gateway accepts connections after SIGTERM. By then, Kubernetes has removed the pod from the Service.
 const ENDPOINT_REMOVAL_TIME: Duration = Duration::from_secs(2);
@@ -48,7 +41,6 @@ const CATALOG_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     logging::install(&options.log)?;
     let registry = Registry::new();
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let account = account(&options.account_id, &options.region)?;
     let place = CatalogConfig {
         namespace: options.cluster.namespace.clone(),
@@ -63,7 +55,7 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let catalog = Arc::new(KubernetesCatalog::new(
         client.clone(),
         place,
-        Arc::clone(&clock),
+        Arc::new(SystemClock),
         account,
         limits,
     ));
@@ -73,7 +65,7 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let (tasks, ends) = (&process.tasks, &process.stop_background);
     let tls = super::open_tls(&options.cluster, tasks, ends)?;
     let shards = (pods, connector_for(tls.as_ref()));
-    let services = Arc::new(services(&options, &catalog, shards, clock, &registry)?);
+    let services = services(&options, &catalog, shards, &client, &registry, &process).await?;
     let followed = Arc::clone(&catalog);
     process.spawn_background(async move { followed.follow().await });
     process.spawn_background(save_catalog(state_cache.clone(), Arc::clone(&catalog)));
@@ -85,7 +77,8 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     };
     let stop_requests = process.stop_requests.clone();
     let connections = Connections::new(options.bounds.connections, timeouts, stop_requests);
-    let authenticator = create_authenticator(&options, &services, &client, &state_cache, &process)?;
+    let authenticator =
+        create_authenticator(&options, &services, &client, &state_cache, &process).await?;
     let gateway = Arc::new(Gateway {
         services: Arc::clone(&services),
         authenticator,
@@ -157,90 +150,49 @@ fn maintain(services: &Arc<Services>, process: &Process) {
     process.spawn_background(store_positions(Arc::clone(services), ends()));
 }
 
-/// Creates the authenticator from the options. By default, it uses the access keys in labelled Secrets.
-fn create_authenticator(
-    options: &GatewayOptions,
-    services: &Services,
-    client: &Client,
-    state_cache: &StateCache,
-    process: &Process,
-) -> anyhow::Result<Authenticator> {
-    let account = services.snapshot().account.id;
-    let (region, skew) = (&options.region, options.clock_skew_max);
-    if let Some(method) = &options.authentication {
-        let (tasks, ends) = (&process.tasks, &process.stop_background);
-        return authenticator(method, account, region, skew, tasks, ends);
-    }
-    let keys = Arc::new(SharedKeys::new(account));
-    let (followed_keys, namespace) = (Arc::clone(&keys), options.cluster.namespace.clone());
-    if let Some(secrets) = state_cache.load::<Vec<LabelledSecret>>(KEYS) {
-        keys.replace(secrets);
-    }
-    let (client, state_cache) = (client.clone(), state_cache.clone());
-    process.spawn_background(async move {
-        follow_secrets(client, &namespace, |secrets| {
-            state_cache.save(KEYS, &secrets);
-            followed_keys.replace(secrets);
-        })
-        .await;
-    });
-    Ok(Authenticator::with_keys(
-        KeySource::Shared(keys),
-        region,
-        skew,
-    ))
-}
-
-fn services(
+async fn services(
     options: &GatewayOptions,
     catalog: &Arc<KubernetesCatalog>,
     (pods, connector): (PodAddresses, Arc<dyn Connector>),
-    clock: Arc<dyn Clock>,
+    client: &Client,
     registry: &Registry,
-) -> anyhow::Result<Services> {
-    let keys = super::key_file(options.encryption_keys.as_deref())?;
+    process: &Process,
+) -> anyhow::Result<Arc<Services>> {
+    let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
     let shards = Arc::new(RemoteShards::with_connector(connector, pods, keys.ring()));
-    Ok(Services {
+    // A gateway only decrypts records.
+    let rotation = KeyRotation::new(&keys, Duration::ZERO, StateCache::new(None))?;
+    let decrypting = Arc::clone(&shards);
+    process.spawn_background(rotation.follow(move |keys| decrypting.reload_keys(keys)));
+    let secret = options
+        .generate_token_key
+        .clone()
+        .map(|name| GeneratedSecret {
+            client: client.clone(),
+            namespace: options.cluster.namespace.clone(),
+            name,
+        });
+    let (path, delay) = (
+        options.token_key_file.clone(),
+        options.cluster.key_activation_delay,
+    );
+    let token_key = follow_token_key(path, secret, delay, process).await?;
+    Ok(Arc::new(Services {
         catalog: Arc::clone(catalog) as Arc<dyn Catalog>,
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
-        token_key: token_key(options.token_key_file.as_deref(), &*entropy)?,
+        token_key,
         states: Arc::clone(&shards) as Arc<dyn StateClient>,
         lags: anabranch_consumers::LagCache::default(),
         offers_tables: options.tables,
         shards,
-        keys: Arc::new(keys),
-        clock,
+        keys,
+        clock: Arc::new(SystemClock),
         entropy,
         metrics: Metrics::register(registry)?,
         calls: call_rates(&options.limits),
         put_time_limit: PUT_TIME_LIMIT,
-    })
-}
-
-/// The key that encrypts shard iterators and page tokens. All gateways need the same key.
-fn token_key(path: Option<&Path>, entropy: &dyn Entropy) -> anyhow::Result<TokenKey> {
-    let mut secret = [0; TokenKey::LEN];
-    match path {
-        None => {
-            warn!(
-                "no --token-key-file: shard iterators are valid only at this gateway and until it restarts"
-            );
-            entropy.fill(&mut secret);
-        }
-        Some(path) => {
-            let bytes = std::fs::read(path)
-                .with_context(|| format!("read the token key {}", path.display()))?;
-            anyhow::ensure!(
-                bytes.len() >= TokenKey::LEN,
-                "the token key {} is shorter than {} bytes; `head -c 32 /dev/urandom` creates one",
-                path.display(),
-                TokenKey::LEN
-            );
-            secret.copy_from_slice(digest(&SHA256, &bytes).as_ref());
-        }
-    }
-    Ok(TokenKey::new(&secret))
+    }))
 }
 
 fn pages(options: &GatewayOptions, gateway: &Arc<Gateway>) -> AdminPages {

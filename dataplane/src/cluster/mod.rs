@@ -3,12 +3,15 @@
 //! Invariant: gateways and shard pods work without the operator, and without the Kubernetes API after their first
 //! start.
 
+mod access;
 mod gateway;
+mod generated_secrets;
 mod options;
 mod pipe_metrics;
 mod process;
 mod shard_pod;
 mod state_cache;
+mod token_key;
 mod worker;
 
 use std::collections::HashMap;

@@ -11,6 +11,7 @@ use anabranch_process::LogOptions;
 use crate::standalone::options::{
     Authentication, BoundOptions, ConsoleOptions, LimitOptions, StorageOptions, TlsOptions,
 };
+use crate::standalone::web_identity::WebIdentityOptions;
 
 /// Settings that gateways and shard pods share.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub struct ClusterOptions {
     pub namespace: String,
     /// The port of the gRPC API of the shard pods.
     pub shard_port: u16,
+    /// How long a new key only decrypts, while it reaches the other pods.
+    pub key_activation_delay: Duration,
     /// Mutual TLS between the pods. `None` means plain text without authentication.
     pub internal_tls: Option<InternalTlsOptions>,
 }
@@ -45,6 +48,11 @@ pub struct GatewayOptions {
     pub state_dir: Option<PathBuf>,
     /// File with the secret that encrypts shard iterators and page tokens.
     pub token_key_file: Option<PathBuf>,
+    /// The Secret of `token_key_file`, in which a missing key is generated.
+    pub generate_token_key: Option<String>,
+    /// A Secret in which a missing access key is generated.
+    pub generate_credentials: Option<String>,
+    pub web_identity: WebIdentityOptions,
     /// Whether clients can use the DynamoDB API.
     pub tables: bool,
     /// `None` verifies signatures with the access keys in labelled Secrets.

@@ -24,7 +24,7 @@ use anabranch_shard::{
     ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
     ShardSketches, StoreMetrics, Throttles, record_load_history,
 };
-use anabranch_shard_api::{KeyFile, KnownAddresses};
+use anabranch_shard_api::{KeyFile, KeyRotation, KnownAddresses};
 use anabranch_state::LocalStates;
 use anabranch_store::Store;
 use anyhow::Context;
@@ -82,6 +82,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let peers = peers(connector_for(tls.as_ref()), Arc::clone(&known), &own);
     let keeper = clock_keeper(&options, &peers, &registry)?;
     let served = served_shards(&options, &store, &keys, &keeper, &peers, &own, &registry)?;
+    let rotating = rotate_keys(&options, &keys, &served)?;
+    tasks.spawn(stop_background.clone().run_until_cancelled_owned(rotating));
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
@@ -151,6 +153,18 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     served.registry.stop().await;
     info!("stopped");
     Ok(())
+}
+
+/// Applies changes of the key file until the future is dropped.
+fn rotate_keys(
+    options: &ShardOptions,
+    keys: &Arc<KeyFile>,
+    served: &ServedShards,
+) -> anyhow::Result<impl Future<Output = ()> + use<>> {
+    let cache = StateCache::new(Some(options.data_dir.clone()));
+    let rotation = KeyRotation::new(keys, options.cluster.key_activation_delay, cache)?;
+    let shards = Arc::clone(&served.registry);
+    Ok(rotation.follow(move |keys| shards.reload_keys(keys)))
 }
 
 fn served_shards(

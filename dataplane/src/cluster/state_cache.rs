@@ -32,5 +32,7 @@ pub(super) async fn save_catalog(state_cache: StateCache, catalog: Arc<Kubernete
 pub(super) const CATALOG: &str = "catalog.json";
 /// Cache entry with the access keys from labelled Secrets.
 pub(super) const KEYS: &str = "keys.json";
+/// Cache entry with the keys that sign the tokens of service accounts.
+pub(super) const ISSUER_KEYS: &str = "issuer-keys.json";
 /// Cache entry with the addresses of the shard pods.
 pub(super) const PODS: &str = "pods.json";

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anabranch_catalog_kube::{PipeObject, Pipes};
-use anabranch_client::Kinesis;
+use anabranch_catalog_kube::{Client, PipeObject, Pipes, follow_secret};
+use anabranch_client::{Credentials, Kinesis};
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::desired_pipe::function_object_name;
 use anabranch_crds::{PipeStatus, Secrets, Time};
@@ -37,6 +37,8 @@ pub struct WorkerOptions {
     pub admin_listen: Option<SocketAddr>,
     /// The API with the streams of the namespace.
     pub kinesis: Kinesis,
+    /// The Secret with the access key for `kinesis`.
+    pub credentials_secret: Option<String>,
     pub log: LogOptions,
     /// How long a stop waits for batches that are being sent.
     pub shutdown_grace: Duration,
@@ -49,6 +51,15 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
     let process = Process::new();
     let namespace = options.namespace.clone();
     let kinesis = Arc::new(options.kinesis);
+    if let Some(secret) = options.credentials_secret {
+        let following = follow_access_key(
+            client.clone(),
+            namespace.clone(),
+            secret,
+            Arc::clone(&kinesis),
+        );
+        process.spawn_background(following);
+    }
     let environment = Environment {
         kinesis: Arc::clone(&kinesis),
         http: http_client()?,
@@ -102,6 +113,32 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
     process.stop(options.shutdown_grace).await;
     info!("stopped");
     Ok(())
+}
+
+/// A watch, not a mounted file: the gateways watch the Secret too, so both get a new key within milliseconds.
+async fn follow_access_key(
+    client: Client,
+    namespace: String,
+    secret: String,
+    kinesis: Arc<Kinesis>,
+) {
+    follow_secret(client, &namespace, &secret, |fields| {
+        let text = |name: &str| Some(fields?.get(name)?.as_str()?.to_owned());
+        let Some((id, secret_access_key)) = text("accessKeyId").zip(text("secretAccessKey")) else {
+            warn!(
+                secret,
+                "the Secret of the worker has no accessKeyId and secretAccessKey yet"
+            );
+            return;
+        };
+        info!(secret, id, "access key loaded");
+        kinesis.replace_credentials(Credentials {
+            access_key_id: id,
+            secret_access_key,
+            session_token: None,
+        });
+    })
+    .await;
 }
 
 fn configure(objects: &[PipeObject], secrets: &Secrets) -> Vec<Arc<ConfiguredPipe>> {

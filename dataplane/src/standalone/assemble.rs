@@ -143,7 +143,7 @@ pub(super) async fn assemble_on(
     let services = Services {
         catalog: Arc::new(catalog),
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
-        token_key: token_key(&*store, &*entropy).await?,
+        token_key: Arc::new(token_key(&*store, &*entropy).await?.into()),
         keys,
         clock,
         entropy,

@@ -16,6 +16,7 @@ pub(crate) mod retention;
 pub(crate) mod scrubbing;
 pub(crate) mod series_gc;
 pub(crate) mod serve;
+pub(crate) mod web_identity;
 
 use std::pin::pin;
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 use anabranch_process::LogOptions;
 use anabranch_store_rocksdb::RocksOptions;
 
+use super::web_identity::WebIdentityOptions;
+
 /// The settings of one `anabranch standalone` process.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StandaloneOptions {
@@ -35,6 +37,7 @@ pub struct StandaloneOptions {
     /// The AWS region in ARNs and in request signatures.
     pub region: String,
     pub authentication: Authentication,
+    pub web_identity: WebIdentityOptions,
     pub tables: TableOptions,
     /// Maximum difference between the date of a signed request and this machine's clock.
     pub clock_skew_max: Duration,

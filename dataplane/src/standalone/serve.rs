@@ -18,7 +18,7 @@ use anabranch_gateway::{
 use anabranch_net::{ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile};
 use anabranch_process::{Admin, AdminPages, Clock, Entropy, StateCache};
 use anabranch_shard::{ShardRegistry, StoreMetrics, record_load_history};
-use anabranch_shard_api::{ShardLogs, ShardTuning};
+use anabranch_shard_api::{KeyRotation, ShardLogs, ShardTuning};
 use anabranch_store::Store;
 use anabranch_wire::constraint::Bounds;
 use anyhow::Context;
@@ -32,6 +32,7 @@ use super::{StandaloneOptions, retention, scrubbing, series_gc};
 use crate::pipes::{LocalPipes, follow_health};
 use crate::standalone::assemble::{Components, stored_shards};
 use crate::standalone::options::{Authentication, ConsoleMode, ConsoleOptions};
+use crate::standalone::web_identity::web_identity;
 
 /// The admin port serves only probes and metrics scrapes.
 pub(crate) const ADMIN_CONNECTIONS_MAX: usize = 64;
@@ -83,7 +84,16 @@ impl RunningServer {
         )?;
         let own_key = own_key(&*components.services.entropy);
         let (id, secret) = (&own_key.access_key_id, &own_key.secret_access_key);
-        let authenticator = authenticator.with_own_key(account, id, secret);
+        let (services, stop) = (&components.services, &stop_background);
+        let identity = web_identity(&options.web_identity, "anabranch", services, &tasks, stop)?;
+        let authenticator = authenticator
+            .with_own_key(account, id, secret)
+            .with_web_identity(identity);
+        // No other process has to get a new key first.
+        let rotation = KeyRotation::new(&services.keys, Duration::ZERO, StateCache::new(None))?;
+        let shards = Arc::clone(&components.served.registry);
+        let rotating = rotation.follow(move |keys| shards.reload_keys(keys));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(rotating));
         let gateway = Arc::new(gateway(options, components, authenticator));
         let api = bind(options.listen).await?;
         let mut server = Self {

@@ -90,6 +90,15 @@ error_kinds! {
     InvalidClientTokenId = 403,
     /// The session token has expired.
     ExpiredTokenException = 400,
+
+    /// STS: the role may not be assumed.
+    AccessDenied = 403,
+    /// STS: the keys of the token's issuer are unknown; SDKs retry.
+    IDPCommunicationError = 400,
+    /// STS: the web identity token is not valid.
+    InvalidIdentityToken = 400,
+    /// STS: a member violates a constraint.
+    ValidationError = 400,
 }
 
 impl ErrorKind {

@@ -30,6 +30,7 @@ pub mod service;
 pub mod shapes;
 pub mod sigv4;
 mod structure;
+pub mod sts;
 mod text;
 mod timestamp;
 mod typed_decode;

@@ -88,7 +88,7 @@ impl Gateway {
             catalog: catalog as Arc<dyn Catalog>,
             subscriptions: Subscriptions::new(16),
             // Shared by all gateways, so that an iterator works with each of them.
-            token_key: TokenKey::new(&[7; TokenKey::LEN]),
+            token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             states: Arc::clone(&shards) as Arc<dyn StateClient>,
             lags: anabranch_consumers::LagCache::default(),
             offers_tables: true,

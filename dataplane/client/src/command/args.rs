@@ -68,6 +68,19 @@ impl From<CodecChoice> for Codec {
 impl ClientArgs {
     /// Creates a client from these arguments and the environment. Opens no connection yet.
     pub fn connect(&self) -> Result<Kinesis, Failure> {
+        self.connect_with(self.signer()?)
+    }
+
+    /// Creates a client whose credentials come from [`Kinesis::replace_credentials`]. Until then it uses those of the
+    /// environment, if there are any.
+    pub fn connect_for_rotation(&self) -> Result<Kinesis, Failure> {
+        let credentials =
+            Credentials::discover(variable, true).unwrap_or_else(|_| Credentials::placeholder());
+        let signer = Signer::new(credentials.into(), self.scope("kinesis"));
+        Ok(self.connect_with(signer)?.expecting_rotation())
+    }
+
+    fn connect_with(&self, signer: Signer) -> Result<Kinesis, Failure> {
         let endpoint = self.endpoint()?;
         let tls = match endpoint.scheme() {
             Scheme::Http => None,
@@ -80,7 +93,6 @@ impl ClientArgs {
         } else {
             Protocol::Http1
         };
-        let signer = self.signer()?;
         Ok(Kinesis::new(
             Connections::new(endpoint, tls, protocol),
             signer,
@@ -103,13 +115,16 @@ impl ClientArgs {
     pub fn signer_of(&self, service: &'static str) -> Result<Signer, Failure> {
         let credentials = Credentials::discover(variable, self.endpoint()?.is_loopback())
             .map_err(Failure::usage)?;
+        Ok(Signer::new(credentials.into(), self.scope(service)))
+    }
+
+    fn scope(&self, service: &'static str) -> Scope {
         let region = self
             .region
             .clone()
             .or_else(|| variable("AWS_REGION"))
             .or_else(|| variable("AWS_DEFAULT_REGION"));
-        let scope = Scope::of_service(region.unwrap_or_else(|| "us-east-1".to_owned()), service);
-        Ok(Signer::new(credentials.into(), scope))
+        Scope::of_service(region.unwrap_or_else(|| "us-east-1".to_owned()), service)
     }
 }
 

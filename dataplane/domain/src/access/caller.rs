@@ -11,7 +11,7 @@ use crate::AccountId;
 #[error("user name '{0}' must be 1 to 64 letters, digits or any of + = , . @ _ -")]
 pub struct InvalidUserArn(String);
 
-/// `arn:aws:iam::123456789012:user/alice`, or the account's root user.
+/// `arn:aws:iam::123456789012:user/alice`, a role, a session of a role, or the account's root user.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct UserArn {
     text: Arc<str>,
@@ -20,6 +20,10 @@ pub struct UserArn {
 
 impl UserArn {
     pub fn user(account: AccountId, name: &str) -> Result<Self, InvalidUserArn> {
+        Self::named(account, "user", name)
+    }
+
+    fn named(account: AccountId, kind: &str, name: &str) -> Result<Self, InvalidUserArn> {
         let is_allowed = |byte: u8| {
             byte.is_ascii_alphanumeric()
                 || matches!(byte, b'+' | b'=' | b',' | b'.' | b'@' | b'_' | b'-')
@@ -28,7 +32,7 @@ impl UserArn {
             return Err(InvalidUserArn(name.to_owned()));
         }
         Ok(Self {
-            text: format!("arn:aws:iam::{account}:user/{name}").into(),
+            text: format!("arn:aws:iam::{account}:{kind}/{name}").into(),
             is_root: false,
         })
     }
@@ -61,6 +65,8 @@ impl fmt::Display for UserArn {
 pub struct Caller {
     account: AccountId,
     user_arn: UserArn,
+    /// The role, if `user_arn` is one of its sessions.
+    role_arn: Option<UserArn>,
     permissions: Arc<Permissions>,
 }
 
@@ -74,8 +80,44 @@ impl Caller {
         Ok(Self {
             account,
             user_arn,
+            role_arn: None,
             permissions: Arc::new(permissions),
         })
+    }
+
+    /// A role. Requests come from its [sessions](Self::in_session).
+    pub fn role(
+        account: AccountId,
+        name: &str,
+        permissions: Permissions,
+    ) -> Result<Self, InvalidUserArn> {
+        Ok(Self {
+            account,
+            user_arn: UserArn::named(account, "role", name)?,
+            role_arn: None,
+            permissions: Arc::new(permissions),
+        })
+    }
+
+    /// A session of this role: `arn:aws:sts::123456789012:assumed-role/ROLE/SESSION`.
+    #[must_use]
+    pub fn in_session(&self, session: &str) -> Self {
+        let (account, role) = (self.account, self.principal_arn());
+        let name = role.as_str().rsplit('/').next().unwrap_or_default();
+        Self {
+            account,
+            user_arn: UserArn {
+                text: format!("arn:aws:sts::{account}:assumed-role/{name}/{session}").into(),
+                is_root: false,
+            },
+            role_arn: Some(role.clone()),
+            permissions: Arc::clone(&self.permissions),
+        }
+    }
+
+    /// The value of `aws:PrincipalArn`: the user, or the role of a session.
+    pub(super) fn principal_arn(&self) -> &UserArn {
+        self.role_arn.as_ref().unwrap_or(&self.user_arn)
     }
 
     /// The account's root user with all permissions. Servers without authentication use it for all requests.
@@ -84,6 +126,7 @@ impl Caller {
         Self {
             account,
             user_arn,
+            role_arn: None,
             permissions: Arc::new(Permissions::everything()),
         }
     }

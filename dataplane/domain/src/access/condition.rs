@@ -74,7 +74,7 @@ impl Condition {
     pub(super) fn holds(&self, caller: &Caller) -> bool {
         let account = caller.account();
         let actual = match self.key {
-            Key::PrincipalArn => caller.user_arn().as_str(),
+            Key::PrincipalArn => caller.principal_arn().as_str(),
             Key::PrincipalAccount => account.as_str(),
         };
         let equal = |value: &String| match self.comparison {

@@ -78,8 +78,9 @@ impl Principal {
             Self::Account(_) if caller.user_arn().is_root() => Some(PrincipalMatch::Caller),
             Self::Account(_) => Some(PrincipalMatch::Account),
             Self::Identity(arn) => {
+                let mut own = [caller.user_arn(), caller.principal_arn()].into_iter();
                 let is_caller =
-                    without_partition(arn) == without_partition(caller.user_arn().as_str());
+                    own.any(|it| without_partition(arn) == without_partition(it.as_str()));
                 is_caller.then_some(PrincipalMatch::Caller)
             }
             Self::Unsupported => None,

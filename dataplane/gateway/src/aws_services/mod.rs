@@ -1,6 +1,7 @@
 //! The other AWS services that clients of Kinesis call: DynamoDB for the leases of the Kinesis Client Library,
-//! CloudWatch for its metrics, and STS, which many tools ask first for their identity.
+//! CloudWatch for its metrics, and STS, which many tools ask first for their identity, and which gives pods temporary credentials.
 
+mod assume_role;
 mod compression;
 mod identity;
 mod tables;
@@ -13,6 +14,7 @@ use anabranch_wire::service::{Service, ServiceCall};
 use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
 
+pub(crate) use assume_role::execute as assume_role;
 pub(crate) use compression::decompress;
 pub(crate) use tables::check_table;
 pub use tables::send as send_to_tables;
@@ -21,6 +23,7 @@ use crate::own_operations::{self, OwnOperation};
 use crate::services::Services;
 
 const PUT_METRIC_DATA: &str = "cloudwatch:PutMetricData";
+pub(crate) const ASSUME_ROLE: &str = "sts:AssumeRoleWithWebIdentity";
 const GET_CALLER_IDENTITY: &str = "sts:GetCallerIdentity";
 
 /// The operation of a call for permissions and metrics, such as `dynamodb:GetItem`. `None` if this server does not offer
@@ -32,6 +35,7 @@ pub(crate) fn operation_name(call: &ServiceCall) -> Option<&'static str> {
         }
         (Service::CloudWatch, "PutMetricData") => Some(PUT_METRIC_DATA),
         (Service::Sts, "GetCallerIdentity") => Some(GET_CALLER_IDENTITY),
+        (Service::Sts, "AssumeRoleWithWebIdentity") => Some(ASSUME_ROLE),
         (Service::Kinesis, name) => OwnOperation::from_name(name).map(OwnOperation::permission),
         _ => None,
     }
@@ -61,7 +65,7 @@ pub(crate) async fn execute(
         Service::CloudWatch => Err(not_offered(call, "Read metrics from Prometheus.")),
         Service::Sts => Err(not_offered(
             call,
-            "Access keys of Anabranch do not expire and have no roles.",
+            "Roles are assumed with AssumeRoleWithWebIdentity.",
         )),
         Service::Kinesis => {
             let operation = OwnOperation::from_name(&call.operation);

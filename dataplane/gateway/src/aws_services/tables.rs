@@ -222,7 +222,7 @@ mod tests {
         let services = Services {
             catalog: Arc::new(catalog.expect("opened")),
             subscriptions: Subscriptions::new(1),
-            token_key: TokenKey::new(&[7; TokenKey::LEN]),
+            token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             keys: Arc::new(KeyFile::none()),
             clock,
             entropy: Arc::new(SystemEntropy::new()),

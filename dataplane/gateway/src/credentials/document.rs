@@ -3,24 +3,103 @@
 
 use anabranch_domain::AccountId;
 use anabranch_domain::access::Rule;
-use serde::de::{Error, Unexpected, Visitor};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
+
+use super::role::ServiceAccounts;
 
 /// The minimum length of a secret. Shorter ones are easy to guess.
 const SECRET_CHARS_MIN: usize = 8;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+/// An entry of the file, or a Secret.
+pub(crate) enum Entry {
+    Key(KeyDocument),
+    Role(RoleDocument),
+}
+
 pub(crate) struct KeyDocument {
-    #[serde(deserialize_with = "access_key_id")]
     pub access_key_id: String,
-    #[serde(deserialize_with = "secret")]
     pub secret_access_key: String,
-    #[serde(default, deserialize_with = "account_id")]
     pub account_id: Option<AccountId>,
     pub user_name: Option<String>,
-    #[serde(default, deserialize_with = "rules")]
     pub allow: Option<Vec<Rule>>,
+}
+
+pub(crate) struct RoleDocument {
+    pub name: String,
+    pub service_accounts: Vec<ServiceAccounts>,
+    pub account_id: Option<AccountId>,
+    pub allow: Vec<Rule>,
+}
+
+/// The fields of both kinds of entries.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Fields {
+    #[serde(default, deserialize_with = "access_key_id")]
+    access_key_id: Option<String>,
+    #[serde(default, deserialize_with = "secret")]
+    secret_access_key: Option<String>,
+    #[serde(default, deserialize_with = "account_id")]
+    account_id: Option<AccountId>,
+    user_name: Option<String>,
+    #[serde(default, deserialize_with = "rules")]
+    allow: Option<Vec<Rule>>,
+    role_name: Option<String>,
+    service_accounts: Option<Vec<ServiceAccounts>>,
+}
+
+impl<'de> Deserialize<'de> for Entry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(EntryVisitor)
+    }
+}
+
+/// A custom visitor reports a missing field at the position of its entry.
+struct EntryVisitor;
+
+impl<'de> Visitor<'de> for EntryVisitor {
+    type Value = Entry;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an access key or a role")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Entry, A::Error> {
+        let fields = Fields::deserialize(MapAccessDeserializer::new(map))?;
+        let missing = A::Error::missing_field;
+        if fields.role_name.is_none() && fields.service_accounts.is_none() {
+            return Ok(Entry::Key(KeyDocument {
+                access_key_id: fields.access_key_id.ok_or_else(|| missing("accessKeyId"))?,
+                secret_access_key: fields
+                    .secret_access_key
+                    .ok_or_else(|| missing("secretAccessKey"))?,
+                account_id: fields.account_id,
+                user_name: fields.user_name,
+                allow: fields.allow,
+            }));
+        }
+        if fields
+            .access_key_id
+            .or(fields.secret_access_key)
+            .or(fields.user_name)
+            .is_some()
+        {
+            return Err(A::Error::custom(
+                "a role has no accessKeyId, secretAccessKey or userName",
+            ));
+        }
+        Ok(Entry::Role(RoleDocument {
+            name: fields.role_name.ok_or_else(|| missing("roleName"))?,
+            service_accounts: fields
+                .service_accounts
+                .ok_or_else(|| missing("serviceAccounts"))?,
+            account_id: fields.account_id,
+            // Unlike a key, a role has no permissions by default.
+            allow: fields.allow.ok_or_else(|| missing("allow"))?,
+        }))
+    }
 }
 
 #[derive(Deserialize)]
@@ -47,8 +126,8 @@ fn rules<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<Rule>>
     rules.collect::<Result<_, _>>().map(Some)
 }
 
-fn access_key_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    deserializer.deserialize_str(AccessKeyIdVisitor)
+fn access_key_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    deserializer.deserialize_str(AccessKeyIdVisitor).map(Some)
 }
 
 /// A custom visitor reports errors at the position of the value, not of its map.
@@ -72,8 +151,8 @@ impl Visitor<'_> for AccessKeyIdVisitor {
     }
 }
 
-fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    deserializer.deserialize_any(SecretVisitor)
+fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    deserializer.deserialize_any(SecretVisitor).map(Some)
 }
 
 /// A custom visitor, because the default error contains the unexpected value.

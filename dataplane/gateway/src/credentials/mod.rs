@@ -1,10 +1,13 @@
-//! Access keys with their secrets, users and permissions.
+//! Access keys with their secrets, users and permissions, and roles.
 //!
 //! Reads them from the credentials file (`--credentials`) or from Kubernetes Secrets. Invariants: no log line or error
 //! contains a secret. A file with one invalid entry is refused completely, with the position of the error and how to
 //! correct it.
 
 mod document;
+mod issuer_keys;
+mod role;
+mod web_identity;
 
 #[cfg(test)]
 mod credentials_test;
@@ -21,9 +24,14 @@ use anabranch_net::{Source, WatchedFile};
 use anabranch_user_files::{Yaml, read_text};
 use anabranch_wire::sigv4::SecretKey;
 use arc_swap::ArcSwap;
+pub use issuer_keys::{IssuerKeys, IssuerKeysFile};
+use serde_json::Value;
 use tracing::{info, warn};
+pub(crate) use web_identity::Session;
+pub use web_identity::WebIdentity;
 
-use crate::credentials::document::KeyDocument;
+use crate::credentials::document::{Entry, KeyDocument, RoleDocument};
+use crate::credentials::role::Role;
 
 /// The maximum size of a credentials file. An access key needs a few hundred bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -64,6 +72,22 @@ pub enum CredentialsError {
         id: String,
         reason: InvalidUserArn,
     },
+    #[error("{}: entry {number}: {reason}", path.display())]
+    Role {
+        path: PathBuf,
+        /// Position of the role in the file, from 1.
+        number: usize,
+        reason: InvalidRole,
+    },
+}
+
+/// Why a role was refused.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidRole {
+    #[error("roleName must be 1 to 64 letters, digits or any of + = , . @ _ -")]
+    Name,
+    #[error("duplicate role {0}")]
+    Duplicate(String),
 }
 
 pub struct AccessKey {
@@ -71,12 +95,41 @@ pub struct AccessKey {
     pub caller: Caller,
 }
 
-/// A set of access keys.
+/// A set of access keys and roles.
+#[derive(Default)]
 pub struct AccessKeys {
     by_id: HashMap<String, AccessKey>,
+    /// By their ARN without `arn:PARTITION:`.
+    roles: HashMap<String, Role>,
 }
 
 impl AccessKeys {
+    fn role(&self, arn: &str) -> Option<&Role> {
+        self.roles.get(without_partition(arn)?)
+    }
+
+    fn add_role(&mut self, document: RoleDocument, account: AccountId) -> Result<(), InvalidRole> {
+        let account = document.account_id.unwrap_or(account);
+        let permissions = Permissions::from_rules(document.allow);
+        let caller =
+            Caller::role(account, &document.name, permissions).map_err(|_| InvalidRole::Name)?;
+        let arn = without_partition(caller.user_arn().as_str())
+            .unwrap_or_default()
+            .to_owned();
+        if self.roles.contains_key(&arn) {
+            return Err(InvalidRole::Duplicate(document.name));
+        }
+        let service_accounts = document.service_accounts;
+        self.roles.insert(
+            arn,
+            Role {
+                service_accounts,
+                caller,
+            },
+        );
+        Ok(())
+    }
+
     pub fn get(&self, access_key_id: &str) -> Option<&AccessKey> {
         self.by_id.get(access_key_id)
     }
@@ -88,6 +141,10 @@ impl AccessKeys {
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
+}
+
+fn without_partition(arn: &str) -> Option<&str> {
+    Some(arn.strip_prefix("arn:")?.split_once(':')?.1)
 }
 
 impl fmt::Debug for AccessKeys {
@@ -108,47 +165,58 @@ impl SharedKeys {
     pub fn new(account: AccountId) -> Self {
         Self {
             account,
-            current: ArcSwap::from_pointee(AccessKeys {
-                by_id: HashMap::new(),
-            }),
+            current: ArcSwap::default(),
         }
     }
 
     /// Replaces all keys. Each item has the name of its Secret and its fields. Invalid keys are skipped with a warning,
     /// so that the other keys still work.
-    pub fn replace(&self, keys: impl IntoIterator<Item = (String, serde_json::Value)>) {
-        let mut by_id = HashMap::new();
-        for (secret, mut fields) in keys {
-            // Fields of a Secret are strings, so `allow` contains YAML.
-            if let Some(text) = fields.get("allow").and_then(serde_json::Value::as_str) {
-                match Yaml::parse::<serde_json::Value>(text) {
-                    Ok(rules) => fields["allow"] = rules,
-                    Err(failure) => {
-                        warn!(secret, %failure, "access key skipped: allow is not valid YAML");
-                        continue;
+    pub fn replace(&self, keys: impl IntoIterator<Item = (String, Value)>) {
+        let mut all = AccessKeys::default();
+        for (secret, fields) in keys {
+            match entry_of_secret(fields) {
+                Ok(Entry::Key(document)) => {
+                    let id = document.access_key_id.clone();
+                    match access_key(document, self.account) {
+                        Ok(key) => {
+                            if all.by_id.insert(id.clone(), key).is_some() {
+                                warn!(secret, id, "duplicate access key: using the last one");
+                            }
+                        }
+                        Err(failure) => warn!(secret, %failure, "access key skipped"),
                     }
                 }
-            }
-            let document: KeyDocument = match serde_json::from_value(fields) {
-                Ok(document) => document,
-                Err(failure) => {
-                    warn!(secret, %failure, "access key skipped");
-                    continue;
-                }
-            };
-            let id = document.access_key_id.clone();
-            match access_key(document, self.account) {
-                Ok(key) => {
-                    if by_id.insert(id.clone(), key).is_some() {
-                        warn!(secret, id, "duplicate access key: using the last one");
+                Ok(Entry::Role(role)) => {
+                    if let Err(failure) = all.add_role(role, self.account) {
+                        warn!(secret, %failure, "role skipped");
                     }
                 }
-                Err(failure) => warn!(secret, %failure, "access key skipped"),
+                Err(failure) => warn!(secret, %failure, "access key or role skipped"),
             }
         }
-        info!(keys = by_id.len(), "access keys loaded");
-        self.current.store(Arc::new(AccessKeys { by_id }));
+        info!(
+            keys = all.len(),
+            roles = all.roles.len(),
+            "access keys loaded"
+        );
+        self.current.store(Arc::new(all));
     }
+}
+
+/// The fields of a Secret are strings, so lists are YAML. One service account needs no list.
+fn entry_of_secret(mut fields: Value) -> Result<Entry, serde_json::Error> {
+    for name in ["allow", "serviceAccounts"] {
+        if let Some(text) = fields.get(name).and_then(Value::as_str) {
+            let invalid =
+                |failure| serde::de::Error::custom(format!("{name} is not valid YAML: {failure}"));
+            let parsed: Result<Value, serde_json::Error> = Yaml::parse(text).map_err(invalid);
+            fields[name] = match parsed? {
+                one @ Value::String(_) if name == "serviceAccounts" => Value::Array(vec![one]),
+                other => other,
+            };
+        }
+    }
+    serde_json::from_value(fields)
 }
 
 /// The source of the access keys.
@@ -210,7 +278,7 @@ impl CredentialsFile {
 
     fn parse(&self, text: &str) -> Result<AccessKeys, CredentialsError> {
         let path = || self.path.clone();
-        let documents: Option<Vec<KeyDocument>> =
+        let documents: Option<Vec<Entry>> =
             Yaml::parse(text).map_err(|error| CredentialsError::Form {
                 path: path(),
                 text: error.redacted().to_string(),
@@ -219,8 +287,20 @@ impl CredentialsFile {
         let documents = documents.ok_or_else(|| CredentialsError::Empty { path: path() })?;
 
         let mut numbers: HashMap<String, usize> = HashMap::new();
-        let mut by_id = HashMap::new();
-        for (number, document) in (1..).zip(documents) {
+        let mut all = AccessKeys::default();
+        for (number, entry) in (1..).zip(documents) {
+            let document = match entry {
+                Entry::Key(document) => document,
+                Entry::Role(role) => {
+                    let added = all.add_role(role, self.account);
+                    added.map_err(|reason| CredentialsError::Role {
+                        path: path(),
+                        number,
+                        reason,
+                    })?;
+                    continue;
+                }
+            };
             let id = document.access_key_id.clone();
             if let Some(first) = numbers.insert(id.clone(), number) {
                 return Err(CredentialsError::Duplicate {
@@ -238,9 +318,9 @@ impl CredentialsFile {
                     reason,
                 }
             })?;
-            by_id.insert(id, key);
+            all.by_id.insert(id, key);
         }
-        Ok(AccessKeys { by_id })
+        Ok(all)
     }
 }
 

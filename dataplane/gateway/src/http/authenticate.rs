@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use anabranch_domain::access::Caller;
 use anabranch_domain::{AccountId, Region, Timestamp};
-use anabranch_wire::ApiError;
 use anabranch_wire::service::Service;
 use anabranch_wire::sigv4::{
     self, AmzDate, Authorization, RequestHead, Scope, SecretKey, SignatureError, Verifier,
 };
+use anabranch_wire::{ApiError, ErrorKind};
 use http::request::Parts;
 use tracing::{debug, warn};
 
-use crate::credentials::{AccessKey, KeySource};
+use crate::credentials::{AccessKey, KeySource, Session, WebIdentity};
 
 /// Finds the caller of a request.
 pub struct Authenticator(Mode);
@@ -36,6 +36,7 @@ enum Mode {
         keys: KeySource,
         /// A key that only this process knows, for its own requests.
         own_key: Option<(String, AccessKey)>,
+        web_identity: Option<WebIdentity>,
     },
 }
 
@@ -61,6 +62,7 @@ impl Authenticator {
             verifiers: verifiers.into(),
             keys,
             own_key: None,
+            web_identity: None,
         })
     }
 
@@ -75,6 +77,37 @@ impl Authenticator {
             *own_key = Some((id.to_owned(), key));
         }
         self
+    }
+
+    /// Also issues and accepts temporary credentials.
+    #[must_use]
+    pub fn with_web_identity(mut self, identity: WebIdentity) -> Self {
+        if let Mode::Keys { web_identity, .. } = &mut self.0 {
+            *web_identity = Some(identity);
+        }
+        self
+    }
+
+    /// The subject and the audience of a valid token. Without authentication, every token is valid.
+    pub(crate) fn verify_web_identity(
+        &self,
+        token: &str,
+        now: Timestamp,
+    ) -> Result<(String, &str), ApiError> {
+        let Mode::Keys { web_identity, .. } = &self.0 else {
+            return Ok(("anonymous".to_owned(), "anabranch"));
+        };
+        let identity = web_identity.as_ref();
+        let identity = identity.ok_or(ApiError::bare(ErrorKind::InvalidIdentityToken))?;
+        Ok((identity.verify(token, now)?, &identity.audience))
+    }
+
+    /// `None` if the subject of the session may not assume its role.
+    pub(crate) fn caller_of(&self, session: &Session) -> Option<Caller> {
+        match &self.0 {
+            Mode::Anonymous { caller, .. } => Some(caller.clone()),
+            Mode::Keys { keys, .. } => session.caller(&keys.current()),
+        }
     }
 
     /// The caller of all requests, if none is authenticated.
@@ -118,7 +151,7 @@ impl Authenticator {
         now: Timestamp,
     ) -> Result<Caller, SignatureError> {
         let authorization = sigv4::parse(head)?;
-        let (verifier, keys, own_key) = match &self.0 {
+        let (verifier, keys, own_key, web_identity) = match &self.0 {
             Mode::Anonymous {
                 caller,
                 region,
@@ -131,7 +164,13 @@ impl Authenticator {
                 verifiers,
                 keys,
                 own_key,
-            } => (&verifiers[service as usize], keys.current(), own_key),
+                web_identity,
+            } => (
+                &verifiers[service as usize],
+                keys.current(),
+                own_key,
+                web_identity,
+            ),
         };
         let claim = verifier.check(
             &authorization,
@@ -141,9 +180,18 @@ impl Authenticator {
         let id = claim.access_key_id();
         let own_key = own_key.as_ref().filter(|(own_id, _)| own_id == id);
         let key = own_key.map(|(_, key)| key).or_else(|| keys.get(id));
-        let key = key.ok_or(SignatureError::UnknownAccessKey)?;
+        if let Some(key) = key {
+            verifier.verify(&claim, head, body, &key.secret)?;
+            return Ok(key.caller.clone());
+        }
+        let session = web_identity.as_ref().zip(head.session_token());
+        let session = session.and_then(|(identity, token)| identity.access_key(id, &token, &keys));
+        let (key, expires) = session.ok_or(SignatureError::UnknownAccessKey)?;
         verifier.verify(&claim, head, body, &key.secret)?;
-        Ok(key.caller.clone())
+        if now >= expires {
+            return Err(SignatureError::ExpiredSession);
+        }
+        Ok(key.caller)
     }
 }
 
@@ -165,7 +213,6 @@ mod tests {
     use std::sync::Arc;
 
     use anabranch_net::WatchedFile;
-    use anabranch_wire::ErrorKind;
     use anabranch_wire::sigv4::{Signer, SigningCredentials};
     use http::{HeaderValue, Request};
 

@@ -155,7 +155,12 @@ impl Gateway {
         summary: &mut RequestSummary,
     ) -> protocol::Response {
         summary.other_operation = aws_services::operation_name(call);
+        let is_unsigned = summary.other_operation == Some(aws_services::ASSUME_ROLE);
         let execute = async {
+            if is_unsigned {
+                let (services, authenticator) = (&self.services, &self.authenticator);
+                return aws_services::assume_role(services, authenticator, call, &decompressed?);
+            }
             let now = self.services.now();
             let caller = self
                 .authenticator

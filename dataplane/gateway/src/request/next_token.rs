@@ -61,8 +61,10 @@ pub(crate) fn open<T: DeserializeOwned>(
 fn expired(kind: TokenKind, expires: Timestamp) -> ApiError {
     let action = match kind {
         TokenKind::ShardIterator => Action::GetShardIterator,
-        // The console has no pages of results.
-        TokenKind::ListStreams | TokenKind::ConsoleSession => Action::ListStreams,
+        // Sessions have no pages of results.
+        TokenKind::ListStreams | TokenKind::ConsoleSession | TokenKind::RoleSession => {
+            Action::ListStreams
+        }
         TokenKind::ListShards => Action::ListShards,
         TokenKind::ListStreamConsumers => Action::ListStreamConsumers,
     };

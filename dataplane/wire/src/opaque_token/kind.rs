@@ -14,6 +14,8 @@ pub enum TokenKind {
     ListStreamConsumers = 4,
     /// The cookie of the console.
     ConsoleSession = 5,
+    /// The session token of temporary credentials.
+    RoleSession = 6,
 }
 
 impl TokenKind {
@@ -24,7 +26,8 @@ impl TokenKind {
             Self::ListStreams
             | Self::ListShards
             | Self::ListStreamConsumers
-            | Self::ConsoleSession => 4096,
+            | Self::ConsoleSession
+            | Self::RoleSession => 4096,
         }
     }
 }

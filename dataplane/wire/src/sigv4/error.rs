@@ -142,6 +142,9 @@ pub enum SignatureError {
     /// The access key does not exist.
     #[error("The security token included in the request is invalid.")]
     UnknownAccessKey,
+    /// The temporary credentials have expired.
+    #[error("The security token included in the request is expired")]
+    ExpiredSession,
     /// The signature was not made with the secret key, or not for this request.
     #[error(
         "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access \
@@ -168,6 +171,7 @@ impl SignatureError {
             | Self::CredentialScope { .. }
             | Self::Mismatch => ErrorKind::InvalidSignatureException,
             Self::UnknownAccessKey => ErrorKind::UnrecognizedClientException,
+            Self::ExpiredSession => ErrorKind::ExpiredTokenException,
         }
     }
 }

@@ -80,7 +80,7 @@ fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 
-fn value<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
+pub(super) fn value<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
     let (_, value) = pairs(query).find(|(found, _)| *found == name)?;
     Some(match decode(value) {
         Cow::Borrowed(_) => Cow::Borrowed(value),

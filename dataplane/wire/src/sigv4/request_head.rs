@@ -1,8 +1,12 @@
 //! The parts of a request that a signature covers, except the body.
 
+use std::borrow::Cow;
+
 use http::header::HOST;
 use http::request::Parts;
 use http::{HeaderMap, Method, Uri};
+
+use super::presigned_query;
 
 /// A borrowed request head.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +18,12 @@ pub struct RequestHead<'a> {
 }
 
 impl<'a> RequestHead<'a> {
+    /// The session token of temporary credentials, from the header or from a presigned query string.
+    pub fn session_token(&self) -> Option<Cow<'a, str>> {
+        let header = self.header("x-amz-security-token").map(Cow::Borrowed);
+        header.or_else(|| presigned_query::value(self.query(), "X-Amz-Security-Token"))
+    }
+
     /// The raw query string; empty if there is none.
     pub(super) fn query(&self) -> &'a str {
         self.uri.query().unwrap_or_default()

@@ -30,9 +30,9 @@ impl SecretKey {
         self.0.as_bytes()
     }
 
-    /// Whether both are clones of one value. Two keys with the same text that were read separately are not.
-    pub(super) fn is_clone_of(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+    /// Not in constant time: only for secrets that no client has chosen.
+    pub(super) fn is_same_as(&self, other: &Self) -> bool {
+        self.0 == other.0
     }
 }
 

@@ -53,6 +53,12 @@ impl Signer {
         }
     }
 
+    /// A signer for the same region and service.
+    #[must_use]
+    pub fn with_credentials(&self, credentials: SigningCredentials) -> Self {
+        Self::new(credentials, self.scope.clone())
+    }
+
     /// Adds `x-amz-date`, `authorization` and, with a session token, `x-amz-security-token` to the headers. The
     /// signature covers the host, the content type and all `x-amz-` headers. The host comes from the `Host` header, or
     /// else from the URI.

@@ -61,7 +61,7 @@ impl SigningKeyCache {
             .unwrap_or_else(PoisonError::into_inner);
         let entry = entries
             .get(credential.text)
-            .filter(|entry| entry.secret.is_clone_of(secret))?;
+            .filter(|entry| entry.secret.is_same_as(secret))?;
         Some(Arc::clone(&entry.key))
     }
 

@@ -42,8 +42,7 @@ credentials:
   # of the namespace with the label anabranch.dev/credentials: "true" is one key: accessKeyId, secretAccessKey and optionally
   # userName, accountId and allow. Changes take effect without a restart.
   create: true
-  # Use this key instead of a random one. Required for tools that render the chart without a cluster, such as Argo CD: they
-  # would create a new key each time.
+  # Use this key instead of one that the first gateway generates.
   accessKeyId: ""
   # Secret access key of accessKeyId.
   secretAccessKey: ""
@@ -112,9 +111,8 @@ gateway:
   podDisruptionBudget: {maxUnavailable: 1}
   # ShardPool for streams that are created through the AWS API (CreateStream). Empty: each of these streams gets its own pods.
   defaultPool: shared
-  # Key that protects shard iterators and pagination tokens, shared by all gateways. By default, the first install creates a
-  # random key and later upgrades keep it. Set at least 32 characters for tools that render the chart without a cluster, such
-  # as Argo CD: they would create a new key each time.
+  # Key of at least 32 characters that protects shard iterators, pagination tokens and temporary credentials. By default, the
+  # first gateway generates it, and upgrades keep it. Whoever knows it can assume every role, so keep it out of Git.
   tokenKey: ""
   # Replicas of each shard of streams that are created through the AWS API: 1, 3 or 5. PRODUCTION: 3, because with 1 the loss
   # of a disk loses records.
@@ -143,8 +141,11 @@ worker:
   # Number of worker pods. They share the pipes. With two or more, a pipe continues within seconds when a node fails.
   replicas: 1
   # Secret with accessKeyId and secretAccessKey. The key needs the permissions to read the streams of all pipes. Defaults to the
-  # key of credentials.create. Without any key, there are no workers.
+  # key of credentials.create. Without any key, there are no workers. Changes take effect without a restart.
   credentialsSecretName: ""
+  # Admit a Pipe only if its author may use the streams and Secrets that it names. Without this ValidatingAdmissionPolicy, the
+  # permission to create a Pipe gives all of them. It is cluster-scoped, so auto follows crds.upgrade. PRODUCTION: true.
+  admissionPolicy: auto
   # CPU and memory of each pod. A pipe to S3 collects up to 64 MiB for each folder.
   resources:
     requests: {cpu: 50m, memory: 64Mi}

@@ -19,10 +19,12 @@ securityContext:
 - {name: ANABRANCH_ENDPOINT, value: "http://{{ include "anabranch.service" $top }}.{{ $top.Release.Namespace }}:{{ $top.Values.service.port }}"}
 - {name: AWS_REGION, value: {{ $top.Values.region | quote }}}
 {{- if $secret }}
+{{- /* A gateway may not have generated the chart's key yet. A worker watches the Secret, so it need not wait. */}}
+{{- $isGenerated := not (index . 1) }}
 - name: AWS_ACCESS_KEY_ID
-  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: accessKeyId}}
+  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: accessKeyId, optional: {{ $isGenerated }}}}
 - name: AWS_SECRET_ACCESS_KEY
-  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: secretAccessKey}}
+  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: secretAccessKey, optional: {{ $isGenerated }}}}
 {{- else }}
 # With allowAnonymous, any credentials work.
 - {name: AWS_ACCESS_KEY_ID, value: anybody}

@@ -1,8 +1,6 @@
-{{- /* An access key with all permissions. The first install creates it, and later upgrades keep it. */ -}}
+{{- /* An access key with all permissions. Unless it is given, the first gateway generates it. Entries that leave `stringData`
+       stay in the Secret, so upgrades and rollbacks keep the key. */ -}}
 {{- if .Values.credentials.create }}
-{{- $found := (lookup "v1" "Secret" .Release.Namespace (include "anabranch.credentials" .)).data | default dict }}
-{{- $id := .Values.credentials.accessKeyId | default (dig "accessKeyId" "" $found | b64dec) | default (printf "AKIA%s" (randAlphaNum 16 | upper)) }}
-{{- $secret := .Values.credentials.secretAccessKey | default (dig "secretAccessKey" "" $found | b64dec) | default (randAlphaNum 40) }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -16,7 +14,11 @@ metadata:
     helm.sh/resource-policy: keep
 type: Opaque
 stringData:
-  accessKeyId: {{ $id | quote }}
-  secretAccessKey: {{ $secret | quote }}
+  {{- with .Values.credentials.accessKeyId }}
+  accessKeyId: {{ . | quote }}
+  {{- end }}
+  {{- with .Values.credentials.secretAccessKey }}
+  secretAccessKey: {{ . | quote }}
+  {{- end }}
   userName: administrator
 {{- end }}

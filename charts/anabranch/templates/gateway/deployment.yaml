@@ -77,6 +77,10 @@ spec:
             {{- end }}
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: {{ .Values.logFormat }}}
+            - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: {{ include "anabranch.fullname" . }}-token-key}
+            {{- if .Values.credentials.create }}
+            - {name: ANABRANCH_GENERATE_CREDENTIALS, value: {{ include "anabranch.credentials" . }}}
+            {{- end }}
             {{- with .Values.gateway.defaultPool }}
             - {name: ANABRANCH_DEFAULT_POOL, value: {{ . | quote }}}
             {{- end }}

@@ -49,6 +49,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch]
+  # The keys that the first gateway generates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ include "anabranch.fullname" . }}-token-key{{ if .Values.credentials.create }}, {{ include "anabranch.credentials" . }}{{ end }}]
+    verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,6 +1,7 @@
-{{- /* Key that protects shard iterators and pagination tokens, shared by all gateways. Created once, and kept. */ -}}
+{{- /* Key that protects shard iterators, pagination tokens and temporary credentials, shared by all gateways. Unless it is given,
+       the first gateway generates it. */ -}}
 {{- $name := printf "%s-token-key" (include "anabranch.fullname" .) }}
-{{- $found := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
+{{- $found := lookup "v1" "Secret" .Release.Namespace $name | default dict }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -9,5 +10,11 @@ metadata:
   labels:
     {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
 type: Opaque
+{{- if .Values.gateway.tokenKey }}
+stringData:
+  key: {{ .Values.gateway.tokenKey | quote }}
+{{- else if and (dig "data" "key" "" $found) (not (dig "metadata" "annotations" "anabranch.dev/generated" "" $found)) }}
+# An earlier release has rendered this key. Helm would remove it if it were no longer here.
 data:
-  key: {{ .Values.gateway.tokenKey | b64enc | default (dig "key" "" $found) | default (randAlphaNum 64 | b64enc) | quote }}
+  key: {{ $found.data.key | quote }}
+{{- end }}

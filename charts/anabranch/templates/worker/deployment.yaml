@@ -49,6 +49,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ANABRANCH_LOG_FORMAT, value: {{ .Values.logFormat }}}
             {{- include "anabranch.clientEnv" (list . .Values.worker.credentialsSecretName) | nindent 12 }}
+            {{- with include "anabranch.workerSecret" . }}
+            - {name: ANABRANCH_CREDENTIALS_SECRET, value: {{ . | quote }}}
+            {{- end }}
             {{- with .Values.worker.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -31,6 +31,13 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
+  {{- with include "anabranch.workerSecret" . }}
+  # Its own access key.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ . | quote }}]
+    verbs: [list, watch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,0 +1,128 @@
+{{- /* Workers and functions act with more permissions than the author of a Pipe. So the API server admits a Pipe only if its
+       author may use everything that it names. Stored Pipes are not checked again. */ -}}
+{{- if include "anabranch.checksPipes" . }}
+{{- $name := printf "%s-%s-pipes" .Release.Namespace (include "anabranch.fullname" .) }}
+{{- /* A check of a permission costs 350,000. An expression may cost 1,000,000 and a policy 10,000,000, so no loop can make them. */}}
+{{- $objectsMax := 16 }}
+{{- $core := "authorizer.group('')" }}
+{{- $here := "namespace(request.namespace)" }}
+{{- $records := printf "authorizer.group('anabranch.dev').resource('datastreams').subresource('records').%s" $here }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  # With all defaults, so that the stored object does not differ.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: {{ .Release.Namespace | quote }}}
+    objectSelector: {}
+    resourceRules:
+      - {apiGroups: [anabranch.dev], apiVersions: ["*"], resources: [pipes], operations: [CREATE, UPDATE], scope: Namespaced}
+  matchConditions:
+    - name: changes-more-than-metadata-and-paused
+      expression: >-
+        oldObject == null
+        || dyn(oldObject.spec).exists(field, !(field in dyn(object.spec)))
+        || dyn(object.spec).exists(field, field != 'paused'
+        && !(field in dyn(oldObject.spec) && dyn(object.spec)[field] == dyn(oldObject.spec)[field]))
+  variables:
+    - name: spec
+      expression: dyn(object.spec)
+    - name: target
+      expression: variables.spec.to.map(kind, variables.spec.to[kind])[0]
+    - name: code
+      expression: >-
+        'function' in variables.spec.to ? variables.target : has(variables.spec.transform) ? variables.spec.transform : dyn({})
+    - name: pod
+      expression: variables.code.?podTemplate.orValue({})
+    - name: env
+      expression: variables.code.?env.orValue([])
+    - name: envFrom
+      expression: variables.code.?envFrom.orValue([])
+    - name: volumes
+      expression: variables.pod.?volumes.orValue([])
+    - name: secrets
+      expression: >-
+        [variables.target.?credentials, variables.target.?staging.credentials, variables.target.?password.name, variables.target.?accessKey.name]
+        .map(it, string(it.orValue('')))
+        + variables.env.map(it, string(it.?valueFrom.secretKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?secretRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?secret.secretName.orValue('')))
+        + variables.pod.?imagePullSecrets.orValue([]).map(it, string(it.name))
+    - name: configMaps
+      expression: >-
+        variables.env.map(it, string(it.?valueFrom.configMapKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?configMapRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+    # The Secrets include the access keys, so this permission gives all streams too.
+    - name: readsAllSecrets
+      expression: {{ $core }}.resource('secrets').{{ $here }}.check('get').allowed()
+    - name: readsAllConfigMaps
+      expression: {{ $core }}.resource('configmaps').{{ $here }}.check('get').allowed()
+    - name: createsPods
+      expression: {{ $core }}.resource('pods').{{ $here }}.check('create').allowed()
+    # Fields that are added later need the permission too.
+    - name: podFields
+      expression: >-
+        variables.pod.filter(field,
+        !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
+    # Pairs of a resource and a name. Each further list lacks the first pair of the one before.
+    - name: unchecked0
+      expression: >-
+        variables.secrets.filter(name, name != '' && !variables.readsAllSecrets).map(name, ['secrets', string(name)])
+        + variables.configMaps.filter(name, name != '' && !variables.readsAllConfigMaps).map(name, ['configmaps', string(name)])
+    {{- range until $objectsMax }}
+    - {name: unchecked{{ add1 . }}, expression: "variables.unchecked{{ . }}.filter(it, it != variables.unchecked{{ . }}[0])"}
+    {{- end }}
+  validations:
+    - reason: Forbidden
+      expression: variables.readsAllSecrets || {{ $records }}.name(variables.spec.stream).check('get').allowed()
+      messageExpression: >-
+        'the pipe reads the stream ' + string(variables.spec.stream) + ': you need `get` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.to.stream) || has(variables.target.endpoint) || variables.readsAllSecrets
+        || {{ $records }}.name(variables.target.name).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.onFailure) || variables.readsAllSecrets
+        || {{ $records }}.name(variables.spec.onFailure.stream).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.spec.onFailure.stream) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.pod.serviceAccountName) || variables.createsPods
+        || {{ $core }}.resource('serviceaccounts').subresource('token').{{ $here }}.name(variables.pod.serviceAccountName).check('create').allowed()
+      messageExpression: >-
+        'the function runs as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: size(variables.podFields) == 0 || variables.createsPods
+      messageExpression: >-
+        'the function sets podTemplate.' + string(variables.podFields[0]) + ': you need `create` on pods'
+    - reason: Forbidden
+      expression: size(variables.unchecked{{ $objectsMax }}) == 0
+      message: "the pipe uses more than {{ $objectsMax }} Secrets and ConfigMaps: you need `get` on all of them in the namespace"
+    {{- range until $objectsMax }}
+    {{- $first := printf "variables.unchecked%d[0]" . }}
+    - reason: Forbidden
+      expression: size(variables.unchecked{{ . }}) == 0 || {{ $core }}.resource({{ $first }}[0]).{{ $here }}.name({{ $first }}[1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + {{ $first }}.join('/') + ': you need `get` on it'"
+    {{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+{{- end }}

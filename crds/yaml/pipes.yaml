@@ -2,6 +2,8 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    anabranch.dev/version: 0.1.0
   name: pipes.anabranch.dev
 spec:
   group: anabranch.dev
@@ -204,11 +206,239 @@ spec:
                         maxItems: 64
                         type: array
                         x-kubernetes-list-type: atomic
+                      envFrom:
+                        description: Secrets and `ConfigMap`s whose keys become environment variables, as in the `envFrom` of a container.
+                        items:
+                          description: An object whose keys become environment variables.
+                          properties:
+                            configMapRef:
+                              description: A `ConfigMap`.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            prefix:
+                              description: Prefix of the names of the variables.
+                              maxLength: 253
+                              type: string
+                            secretRef:
+                              description: A Secret.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                          type: object
+                          x-kubernetes-validations:
+                          - message: each of envFrom needs exactly one of secretRef and configMapRef
+                            rule: has(self.secretRef) != has(self.configMapRef)
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
                       image:
                         description: Container image of the function. Images for AWS Lambda run unchanged. Required in a cluster.
                         maxLength: 1024
                         minLength: 1
                         type: string
+                      podTemplate:
+                        description: Metadata, identity, volumes and scheduling of the pods.
+                        properties:
+                          affinity:
+                            description: The `affinity` of the pods, as in a pod spec.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          annotations:
+                            additionalProperties:
+                              type: string
+                            description: Annotations of the pods.
+                            maxProperties: 64
+                            type: object
+                          imagePullSecrets:
+                            description: Image pull Secrets, besides those of the installation.
+                            items:
+                              description: An object in the same namespace.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          labels:
+                            additionalProperties:
+                              type: string
+                            description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                            maxProperties: 64
+                            type: object
+                            x-kubernetes-validations:
+                            - message: 'the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them'
+                              rule: self.all(key, !key.startsWith('anabranch.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/component', 'app.kubernetes.io/part-of']))
+                          nodeSelector:
+                            additionalProperties:
+                              type: string
+                            description: Labels that a node must have to run the pods.
+                            maxProperties: 64
+                            type: object
+                          priorityClassName:
+                            description: Priority class of the pods.
+                            maxLength: 253
+                            type: string
+                          serviceAccountName:
+                            description: '`ServiceAccount` of the pods. That of shard pods needs the Role of the chart''s account for shard pods, which is the default.'
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          tolerations:
+                            description: Taints that the pods tolerate.
+                            items:
+                              description: A taint that the pods tolerate, as in the `tolerations` of a pod.
+                              properties:
+                                effect:
+                                  description: |-
+                                    What a taint does to pods that do not tolerate it. `NoSchedule` keeps new pods off the node, `PreferNoSchedule` does so
+                                    only if another node is available, and `NoExecute` evicts running pods. Defaults to all effects.
+                                  enum:
+                                  - NoSchedule
+                                  - PreferNoSchedule
+                                  - NoExecute
+                                  type: string
+                                key:
+                                  description: Key of the taint. Defaults to all keys.
+                                  type: string
+                                operator:
+                                  default: Equal
+                                  description: 'How the toleration matches a taint. `Equal`: key and value are equal. `Exists`: the taint has the key, with any value.'
+                                  enum:
+                                  - Equal
+                                  - Exists
+                                  type: string
+                                tolerationSeconds:
+                                  description: How long a pod stays on the node after a taint with the effect `NoExecute`, in seconds.
+                                  format: int64
+                                  type: integer
+                                value:
+                                  description: Value of the taint, for the operator `Equal`.
+                                  type: string
+                              type: object
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          volumeMounts:
+                            description: Where the container sees `volumes`. In shard pods, the paths are below `/mnt/`.
+                            items:
+                              description: A volume in the file system of a container.
+                              properties:
+                                mountPath:
+                                  description: Path in the container.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                name:
+                                  description: Name of one of `volumes`.
+                                  maxLength: 57
+                                  type: string
+                                readOnly:
+                                  description: Whether the container cannot write to the volume.
+                                  type: boolean
+                                subPath:
+                                  description: A file or directory of the volume to mount instead of the whole.
+                                  maxLength: 253
+                                  type: string
+                              required:
+                              - mountPath
+                              - name
+                              type: object
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-map-keys:
+                            - mountPath
+                            x-kubernetes-list-type: map
+                          volumes:
+                            description: More volumes. In the pod, their names have the prefix `extra-`.
+                            items:
+                              description: A volume with one source.
+                              properties:
+                                configMap:
+                                  description: A `ConfigMap`, with a file for each key.
+                                  properties:
+                                    name:
+                                      description: Name of the object.
+                                      maxLength: 253
+                                      minLength: 1
+                                      type: string
+                                  required:
+                                  - name
+                                  type: object
+                                emptyDir:
+                                  description: An empty directory that is deleted with the pod.
+                                  properties:
+                                    medium:
+                                      description: '`Memory` for a directory in memory. Defaults to the disk of the node.'
+                                      maxLength: 32
+                                      type: string
+                                    sizeLimit:
+                                      description: Maximum size, such as `1Gi`.
+                                      maxLength: 32
+                                      type: string
+                                  type: object
+                                name:
+                                  description: Name for `volumeMounts`.
+                                  maxLength: 57
+                                  pattern: ^[a-z0-9]([a-z0-9-]*[a-z0-9])?$
+                                  type: string
+                                secret:
+                                  description: A Secret, with a file for each key.
+                                  properties:
+                                    secretName:
+                                      description: Name of the Secret.
+                                      maxLength: 253
+                                      minLength: 1
+                                      type: string
+                                  required:
+                                  - secretName
+                                  type: object
+                                serviceAccountToken:
+                                  description: A token of `serviceAccountName` in the file `token`. Kubernetes renews it.
+                                  properties:
+                                    audience:
+                                      description: Audience of the token.
+                                      maxLength: 253
+                                      minLength: 1
+                                      type: string
+                                  required:
+                                  - audience
+                                  type: object
+                              required:
+                              - name
+                              type: object
+                              x-kubernetes-validations:
+                              - message: a volume needs exactly one of secret, configMap, emptyDir and serviceAccountToken
+                                rule: '[has(self.secret), has(self.configMap), has(self.emptyDir), has(self.serviceAccountToken)].exists_one(is_set, is_set)'
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-map-keys:
+                            - name
+                            x-kubernetes-list-type: map
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'each of volumeMounts must name one of volumes: add the volume, or correct the name'
+                          rule: '!has(self.volumeMounts) || (has(self.volumes) && self.volumeMounts.all(mount, self.volumes.exists(volume, volume.name == mount.name)))'
+                        - message: 'a volume with serviceAccountToken requires serviceAccountName: set it'
+                          rule: '!has(self.volumes) || has(self.serviceAccountName) || self.volumes.all(volume, !has(volume.serviceAccountToken))'
                       port:
                         description: |-
                           Port of a process that takes the events as `POST /`: of the container, or elsewhere of this machine. Without it, the
@@ -224,23 +454,23 @@ spec:
                           limits:
                             additionalProperties:
                               maxLength: 32
-                              type: string
-                            description: Maximum `cpu` and `memory`.
+                              x-kubernetes-int-or-string: true
+                            description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                             maxProperties: 16
                             type: object
                             x-kubernetes-validations:
                             - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                              rule: self.all(name, isQuantity(self[name]))
+                              rule: self.all(name, isQuantity(string(self[name])))
                           requests:
                             additionalProperties:
                               maxLength: 32
-                              type: string
-                            description: Reserved `cpu` and `memory`.
+                              x-kubernetes-int-or-string: true
+                            description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
                             maxProperties: 16
                             type: object
                             x-kubernetes-validations:
                             - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                              rule: self.all(name, isQuantity(self[name]))
+                              rule: self.all(name, isQuantity(string(self[name])))
                         type: object
                       scale:
                         default:
@@ -632,11 +862,239 @@ spec:
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
+                  envFrom:
+                    description: Secrets and `ConfigMap`s whose keys become environment variables, as in the `envFrom` of a container.
+                    items:
+                      description: An object whose keys become environment variables.
+                      properties:
+                        configMapRef:
+                          description: A `ConfigMap`.
+                          properties:
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          description: Prefix of the names of the variables.
+                          maxLength: 253
+                          type: string
+                        secretRef:
+                          description: A Secret.
+                          properties:
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: each of envFrom needs exactly one of secretRef and configMapRef
+                        rule: has(self.secretRef) != has(self.configMapRef)
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-type: atomic
                   image:
                     description: Container image of the function. Images for AWS Lambda run unchanged. Required in a cluster.
                     maxLength: 1024
                     minLength: 1
                     type: string
+                  podTemplate:
+                    description: Metadata, identity, volumes and scheduling of the pods.
+                    properties:
+                      affinity:
+                        description: The `affinity` of the pods, as in a pod spec.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the pods.
+                        maxProperties: 64
+                        type: object
+                      imagePullSecrets:
+                        description: Image pull Secrets, besides those of the installation.
+                        items:
+                          description: An object in the same namespace.
+                          properties:
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                        maxProperties: 64
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them'
+                          rule: self.all(key, !key.startsWith('anabranch.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/component', 'app.kubernetes.io/part-of']))
+                      nodeSelector:
+                        additionalProperties:
+                          type: string
+                        description: Labels that a node must have to run the pods.
+                        maxProperties: 64
+                        type: object
+                      priorityClassName:
+                        description: Priority class of the pods.
+                        maxLength: 253
+                        type: string
+                      serviceAccountName:
+                        description: '`ServiceAccount` of the pods. That of shard pods needs the Role of the chart''s account for shard pods, which is the default.'
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      tolerations:
+                        description: Taints that the pods tolerate.
+                        items:
+                          description: A taint that the pods tolerate, as in the `tolerations` of a pod.
+                          properties:
+                            effect:
+                              description: |-
+                                What a taint does to pods that do not tolerate it. `NoSchedule` keeps new pods off the node, `PreferNoSchedule` does so
+                                only if another node is available, and `NoExecute` evicts running pods. Defaults to all effects.
+                              enum:
+                              - NoSchedule
+                              - PreferNoSchedule
+                              - NoExecute
+                              type: string
+                            key:
+                              description: Key of the taint. Defaults to all keys.
+                              type: string
+                            operator:
+                              default: Equal
+                              description: 'How the toleration matches a taint. `Equal`: key and value are equal. `Exists`: the taint has the key, with any value.'
+                              enum:
+                              - Equal
+                              - Exists
+                              type: string
+                            tolerationSeconds:
+                              description: How long a pod stays on the node after a taint with the effect `NoExecute`, in seconds.
+                              format: int64
+                              type: integer
+                            value:
+                              description: Value of the taint, for the operator `Equal`.
+                              type: string
+                          type: object
+                        maxItems: 64
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      volumeMounts:
+                        description: Where the container sees `volumes`. In shard pods, the paths are below `/mnt/`.
+                        items:
+                          description: A volume in the file system of a container.
+                          properties:
+                            mountPath:
+                              description: Path in the container.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Name of one of `volumes`.
+                              maxLength: 57
+                              type: string
+                            readOnly:
+                              description: Whether the container cannot write to the volume.
+                              type: boolean
+                            subPath:
+                              description: A file or directory of the volume to mount instead of the whole.
+                              maxLength: 253
+                              type: string
+                          required:
+                          - mountPath
+                          - name
+                          type: object
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - mountPath
+                        x-kubernetes-list-type: map
+                      volumes:
+                        description: More volumes. In the pod, their names have the prefix `extra-`.
+                        items:
+                          description: A volume with one source.
+                          properties:
+                            configMap:
+                              description: A `ConfigMap`, with a file for each key.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            emptyDir:
+                              description: An empty directory that is deleted with the pod.
+                              properties:
+                                medium:
+                                  description: '`Memory` for a directory in memory. Defaults to the disk of the node.'
+                                  maxLength: 32
+                                  type: string
+                                sizeLimit:
+                                  description: Maximum size, such as `1Gi`.
+                                  maxLength: 32
+                                  type: string
+                              type: object
+                            name:
+                              description: Name for `volumeMounts`.
+                              maxLength: 57
+                              pattern: ^[a-z0-9]([a-z0-9-]*[a-z0-9])?$
+                              type: string
+                            secret:
+                              description: A Secret, with a file for each key.
+                              properties:
+                                secretName:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - secretName
+                              type: object
+                            serviceAccountToken:
+                              description: A token of `serviceAccountName` in the file `token`. Kubernetes renews it.
+                              properties:
+                                audience:
+                                  description: Audience of the token.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - audience
+                              type: object
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-validations:
+                          - message: a volume needs exactly one of secret, configMap, emptyDir and serviceAccountToken
+                            rule: '[has(self.secret), has(self.configMap), has(self.emptyDir), has(self.serviceAccountToken)].exists_one(is_set, is_set)'
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'each of volumeMounts must name one of volumes: add the volume, or correct the name'
+                      rule: '!has(self.volumeMounts) || (has(self.volumes) && self.volumeMounts.all(mount, self.volumes.exists(volume, volume.name == mount.name)))'
+                    - message: 'a volume with serviceAccountToken requires serviceAccountName: set it'
+                      rule: '!has(self.volumes) || has(self.serviceAccountName) || self.volumes.all(volume, !has(volume.serviceAccountToken))'
                   port:
                     description: |-
                       Port of a process that takes the events as `POST /`: of the container, or elsewhere of this machine. Without it, the
@@ -652,23 +1110,23 @@ spec:
                       limits:
                         additionalProperties:
                           maxLength: 32
-                          type: string
-                        description: Maximum `cpu` and `memory`.
+                          x-kubernetes-int-or-string: true
+                        description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
                         - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                          rule: self.all(name, isQuantity(self[name]))
+                          rule: self.all(name, isQuantity(string(self[name])))
                       requests:
                         additionalProperties:
                           maxLength: 32
-                          type: string
-                        description: Reserved `cpu` and `memory`.
+                          x-kubernetes-int-or-string: true
+                        description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
                         - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                          rule: self.all(name, isQuantity(self[name]))
+                          rule: self.all(name, isQuantity(string(self[name])))
                     type: object
                   scale:
                     default:
@@ -763,7 +1221,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost` or `ScheduleValid`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid` or `Reconciled`.
                       maxLength: 316
                       minLength: 1
                       type: string

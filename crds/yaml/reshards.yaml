@@ -2,6 +2,8 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    anabranch.dev/version: 0.1.0
   name: reshards.anabranch.dev
 spec:
   group: anabranch.dev
@@ -217,7 +219,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost` or `ScheduleValid`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid` or `Reconciled`.
                       maxLength: 316
                       minLength: 1
                       type: string

@@ -2,6 +2,8 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    anabranch.dev/version: 0.1.0
   name: shardpools.anabranch.dev
 spec:
   group: anabranch.dev
@@ -53,6 +55,43 @@ spec:
                 description: The `affinity` of the pods, as in a pod spec.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              annotations:
+                additionalProperties:
+                  type: string
+                description: Annotations of the pods.
+                maxProperties: 64
+                type: object
+              disruptionBudget:
+                description: Whether evictions of shard pods are limited.
+                enum:
+                - Enabled
+                - Disabled
+                type: string
+              imagePullSecrets:
+                description: Image pull Secrets, besides those of the installation.
+                items:
+                  description: An object in the same namespace.
+                  properties:
+                    name:
+                      description: Name of the object.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
+              labels:
+                additionalProperties:
+                  type: string
+                description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                maxProperties: 64
+                type: object
+                x-kubernetes-validations:
+                - message: 'the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them'
+                  rule: self.all(key, !key.startsWith('anabranch.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/component', 'app.kubernetes.io/part-of']))
               maxReplicas:
                 description: Maximum number of pods. Defaults to 100. If shards do not fit, the condition `ScalingLimited` reports it.
                 format: int64
@@ -91,6 +130,14 @@ spec:
                 x-kubernetes-validations:
                 - message: minReplicas and maxReplicas must be between 1 and 1000, and replicas between 0 and 1000
                   rule: self >= 0 && self <= 1000
+              requiredZones:
+                description: |-
+                  Spread the pods evenly over at least this number of zones. A pod stays pending if its zone has no free node. Use 3 to
+                  survive the loss of a zone. Without it, zones are only preferred.
+                format: int32
+                maximum: 16.0
+                minimum: 1.0
+                type: integer
               resources:
                 default: {}
                 description: CPU and memory of each pod.
@@ -98,24 +145,29 @@ spec:
                   limits:
                     additionalProperties:
                       maxLength: 32
-                      type: string
-                    description: Maximum `cpu` and `memory`.
+                      x-kubernetes-int-or-string: true
+                    description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                     maxProperties: 16
                     type: object
                     x-kubernetes-validations:
                     - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                      rule: self.all(name, isQuantity(self[name]))
+                      rule: self.all(name, isQuantity(string(self[name])))
                   requests:
                     additionalProperties:
                       maxLength: 32
-                      type: string
-                    description: Reserved `cpu` and `memory`.
+                      x-kubernetes-int-or-string: true
+                    description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
                     maxProperties: 16
                     type: object
                     x-kubernetes-validations:
                     - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                      rule: self.all(name, isQuantity(self[name]))
+                      rule: self.all(name, isQuantity(string(self[name])))
                 type: object
+              serviceAccountName:
+                description: '`ServiceAccount` of the pods. That of shard pods needs the Role of the chart''s account for shard pods, which is the default.'
+                maxLength: 253
+                minLength: 1
+                type: string
               shardsPerPod:
                 default: 100
                 description: |-
@@ -135,15 +187,13 @@ spec:
                   size:
                     default: 10Gi
                     description: |-
-                      Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. It can be
-                      increased if the storage class allows volume expansion, but not decreased.
+                      Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. A larger
+                      size expands the volumes, if the storage class allows it. A smaller size applies only to new volumes.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
                     - message: 'storage.size must be a quantity greater than 0: for example 20Gi'
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0
-                    - message: 'storage.size cannot shrink: for smaller volumes, create another ShardPool or DataStream'
-                      rule: '!isQuantity(self) || !isQuantity(oldSelf) || quantity(self).compareTo(quantity(oldSelf)) >= 0'
                   storageClassName:
                     description: Storage class of the volume. Defaults to the cluster's default class. Immutable.
                     maxLength: 253
@@ -197,8 +247,110 @@ spec:
                 - Required
                 - Disabled
                 type: string
+              volumeMounts:
+                description: Where the container sees `volumes`. In shard pods, the paths are below `/mnt/`.
+                items:
+                  description: A volume in the file system of a container.
+                  properties:
+                    mountPath:
+                      description: Path in the container.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    name:
+                      description: Name of one of `volumes`.
+                      maxLength: 57
+                      type: string
+                    readOnly:
+                      description: Whether the container cannot write to the volume.
+                      type: boolean
+                    subPath:
+                      description: A file or directory of the volume to mount instead of the whole.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - mountPath
+                  - name
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - mountPath
+                x-kubernetes-list-type: map
+              volumes:
+                description: More volumes. In the pod, their names have the prefix `extra-`.
+                items:
+                  description: A volume with one source.
+                  properties:
+                    configMap:
+                      description: A `ConfigMap`, with a file for each key.
+                      properties:
+                        name:
+                          description: Name of the object.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    emptyDir:
+                      description: An empty directory that is deleted with the pod.
+                      properties:
+                        medium:
+                          description: '`Memory` for a directory in memory. Defaults to the disk of the node.'
+                          maxLength: 32
+                          type: string
+                        sizeLimit:
+                          description: Maximum size, such as `1Gi`.
+                          maxLength: 32
+                          type: string
+                      type: object
+                    name:
+                      description: Name for `volumeMounts`.
+                      maxLength: 57
+                      pattern: ^[a-z0-9]([a-z0-9-]*[a-z0-9])?$
+                      type: string
+                    secret:
+                      description: A Secret, with a file for each key.
+                      properties:
+                        secretName:
+                          description: Name of the Secret.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - secretName
+                      type: object
+                    serviceAccountToken:
+                      description: A token of `serviceAccountName` in the file `token`. Kubernetes renews it.
+                      properties:
+                        audience:
+                          description: Audience of the token.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - audience
+                      type: object
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: a volume needs exactly one of secret, configMap, emptyDir and serviceAccountToken
+                    rule: '[has(self.secret), has(self.configMap), has(self.emptyDir), has(self.serviceAccountToken)].exists_one(is_set, is_set)'
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
             type: object
             x-kubernetes-validations:
+            - message: 'each of volumeMounts must name one of volumes: add the volume, or correct the name'
+              rule: '!has(self.volumeMounts) || (has(self.volumes) && self.volumeMounts.all(mount, self.volumes.exists(volume, volume.name == mount.name)))'
+            - message: 'a volume with serviceAccountToken requires serviceAccountName: set it'
+              rule: '!has(self.volumes) || has(self.serviceAccountName) || self.volumes.all(volume, !has(volume.serviceAccountToken))'
+            - message: 'mountPath must be below /mnt/ in shard pods: for example /mnt/ca'
+              rule: '!has(self.volumeMounts) || self.volumeMounts.all(mount, mount.mountPath.startsWith(''/mnt/'') && !mount.mountPath.contains(''..''))'
             - message: 'replicas cannot be combined with minReplicas or maxReplicas: remove replicas to let the number of pods follow the shards'
               rule: '!has(self.replicas) || (!has(self.minReplicas) && !has(self.maxReplicas))'
             - message: minReplicas must not be greater than maxReplicas
@@ -240,7 +392,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost` or `ScheduleValid`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid` or `Reconciled`.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -256,6 +408,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              image:
+                description: Image of all pods. It changes when a rollout is complete.
+                type: string
               observedGeneration:
                 description: The generation of the spec that this status is based on.
                 format: int64

@@ -59,6 +59,8 @@ impl Operation {
     pub const UPDATE_PIPE: Self = Self::own(pipe_state::UPDATE_PIPE);
     /// Returns what the pipes do.
     pub const LIST_PIPES: Self = Self::own("ListPipes");
+    /// Returns the shard pods, their disks and their replicas.
+    pub const LIST_POD_STATUS: Self = Self::own("ListPodStatus");
     /// Returns what all streams do, and what is wrong.
     pub const LIST_STREAM_STATUS: Self = Self::own("ListStreamStatus");
     /// Returns what a stream does, and what is wrong.

@@ -3,6 +3,9 @@
 //! A session is a cookie that only gateways can read: it contains the Kubernetes token, or the access key ID with a proof of its
 //! secret. So it is valid at each gateway, and ends with the token, the key or the secret. The permissions and the sign-outs are
 //! looked up for each request.
+//!
+//! While the lease tables are down, so are the sign-outs, and the console is needed most. Users then sign in again, for a short
+//! session that does not need them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::api::refused;
 
@@ -30,6 +33,10 @@ const SIGN_IN: &str = "console:SignIn";
 const SIGN_OUT: &str = "console:SignOut";
 const UNKNOWN_USER: &str = "unknown";
 const SESSION_TIME: Duration = Duration::from_hours(12);
+/// The same for a session that begins while the sign-outs cannot be read.
+const OUTAGE_SESSION_TIME: Duration = Duration::from_mins(15);
+/// If the sign-outs take longer, the pods are asked whether waiting is of any use.
+const SIGN_OUTS_PATIENCE: Duration = Duration::from_millis(300);
 /// How long the permissions of a token are kept.
 const REVIEW_TIME: Duration = Duration::from_mins(1);
 
@@ -46,6 +53,8 @@ struct Session {
     id: SessionId,
     /// The ARN of the user at the sign-in. A sign-out is stored under it, also if the token cannot be reviewed by then.
     user: String,
+    #[serde(default)]
+    began_in_outage: bool,
 }
 
 fn proof(secret: &SecretKey, session: SessionId) -> String {
@@ -82,10 +91,15 @@ impl crate::State {
         let Ok(caller) = self.user_of(&session.identity, session.id).await else {
             return Ok(None);
         };
-        let is_ended = gateway
-            .services
-            .is_signed_out(&session.user, session.id)
-            .await?;
+        let services = &gateway.services;
+        let outage = async {
+            sleep(SIGN_OUTS_PATIENCE).await;
+            services.are_tables_down().await
+        };
+        let is_ended = tokio::select! {
+            is_ended = services.is_signed_out(&session.user, session.id) => is_ended?,
+            true = outage => !session.began_in_outage,
+        };
         Ok((!is_ended).then_some(caller))
     }
 
@@ -115,12 +129,12 @@ impl crate::State {
     }
 
     /// A session for these credentials, which are not checked yet.
-    fn new_session(&self, request: SignIn) -> (Identity, SessionId) {
+    fn new_session(&self, request: SignIn, time: Duration) -> (Identity, SessionId) {
         let services = &self.console.gateway.services;
         let mut nonce = [0; 8];
         services.entropy.fill(&mut nonce);
         let id = SessionId {
-            expires: services.now().plus(SESSION_TIME),
+            expires: services.now().plus(time),
             nonce: u64::from_be_bytes(nonce),
         };
         let identity = match request {
@@ -141,6 +155,7 @@ impl crate::State {
         &self,
         identity: &Identity,
         id: SessionId,
+        began_in_outage: bool,
     ) -> Result<(Caller, String), ApiError> {
         let caller = self
             .user_of(identity, id)
@@ -150,6 +165,7 @@ impl crate::State {
             identity: identity.clone(),
             id,
             user: caller.user_arn().to_string(),
+            began_in_outage,
         };
         let services = &self.console.gateway.services;
         let content = serde_json::to_vec(&session).unwrap_or_default();
@@ -218,8 +234,14 @@ pub(crate) async fn sign_in(
         AuditedCall::begin(UNKNOWN_USER, SIGN_IN, b"").end(Some(&denial));
         return refused(&denial);
     };
-    let (identity, id) = state.new_session(request);
-    let admitted = state.admit(&identity, id).await;
+    let is_outage = state.console.gateway.services.are_tables_down().await;
+    let time = if is_outage {
+        OUTAGE_SESSION_TIME
+    } else {
+        SESSION_TIME
+    };
+    let (identity, id) = state.new_session(request, time);
+    let admitted = state.admit(&identity, id, is_outage).await;
     let (user, credentials) = match &identity {
         Identity::AccessKey { id, .. } => {
             match state.console.gateway.authenticator.access_key(id) {
@@ -239,7 +261,7 @@ pub(crate) async fn sign_in(
     AuditedCall::begin(user, SIGN_IN, credentials.as_bytes()).end(admitted.as_ref().err());
     match admitted {
         Ok((caller, sealed)) => {
-            let cookie = [(header::SET_COOKIE, cookie(&headers, &sealed, SESSION_TIME))];
+            let cookie = [(header::SET_COOKIE, cookie(&headers, &sealed, time))];
             (cookie, state.describe(Some(&caller))).into_response()
         }
         Err(error) => refused(&error),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{SequenceNumber, ShardId, StreamName, Timestamp};
-use anabranch_shard_api::{ReadError, ReadFrom, ShardClient};
+use anabranch_shard_api::{ClusterHealth, ReadError, ReadFrom, ShardClient};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tracing::debug;
 
@@ -86,6 +86,17 @@ pub async fn measure(
     leases: &[ListedLease],
     now: Timestamp,
 ) -> Vec<ConsumerLag> {
+    measure_with(snapshot, shards, &ClusterHealth::default(), leases, now).await
+}
+
+/// Like [`measure`], but does not wait for shards that are down. The lag in them is unknown.
+pub async fn measure_with(
+    snapshot: &Snapshot,
+    shards: &dyn ShardClient,
+    health: &ClusterHealth,
+    leases: &[ListedLease],
+    now: Timestamp,
+) -> Vec<ConsumerLag> {
     let mut measured = Vec::<ConsumerLag>::new();
     for application in applications(snapshot, leases) {
         let stream = select_stream(&application, shards).await;
@@ -108,7 +119,7 @@ pub async fn measure(
                 None => (application.streams.iter().map(|it| it.name.clone())).collect(),
             },
             shards: match stream {
-                Some(stream) => shard_lags(&application, stream, shards, now).await,
+                Some(stream) => shard_lags(&application, stream, shards, health, now).await,
                 // Their renewals show whether a worker is running.
                 None => application.leases.iter().map(unknown_lag).collect(),
             },
@@ -165,6 +176,7 @@ async fn shard_lags(
     application: &Application<'_>,
     stream: &Stream,
     shards: &dyn ShardClient,
+    health: &ClusterHealth,
     now: Timestamp,
 ) -> Vec<ShardLag> {
     let mut positions = application.positions(stream);
@@ -185,6 +197,11 @@ async fn shard_lags(
     let positions = positions.into_iter();
     let unfinished = positions.filter(|(_, (_, next))| *next != Next::Finished);
     let measured = unfinished.map(|(id, (shard, next))| {
+        let next = if health.is_down(shard.uid) {
+            Next::Unknown
+        } else {
+            next
+        };
         let shard_lag = async move {
             let lag = lag(stream, shard, next, shards, now).await;
             let lease = application.leases.get(&id);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
-use anabranch_consumers::{ConsumerLag, LagCache, leases, measure};
+use anabranch_consumers::{ConsumerLag, LagCache, leases, measure_with};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
 use anabranch_process::{Clock, Entropy};
@@ -57,14 +57,25 @@ impl Services {
     pub(crate) async fn lags(&self) -> Result<Arc<[ConsumerLag]>, ApiError> {
         let measure = async {
             let snapshot = self.snapshot();
+            let health = self.shards.health(&snapshot, self.now()).await;
+            if let Some(tables) = health.tables_if_down(&snapshot) {
+                return Err(StateError::Unavailable(tables.describe_faults()));
+            }
             let leases = leases(&snapshot, &*self.states).await?;
-            Ok(measure(&snapshot, &*self.shards, &leases, self.now()).await)
+            Ok(measure_with(&snapshot, &*self.shards, &health, &leases, self.now()).await)
         };
         let lags = self.lags.get(measure).await;
         lags.map_err(|error: StateError| {
             let message = format!("The lease tables are unavailable: {error}");
             ApiError::new(ErrorKind::ServiceUnavailable, message)
         })
+    }
+
+    /// Whether the shard of the lease tables has no majority.
+    pub async fn are_tables_down(&self) -> bool {
+        let snapshot = self.snapshot();
+        let health = self.shards.health(&snapshot, self.now()).await;
+        health.tables_if_down(&snapshot).is_some()
     }
 
     /// The ARN of a stream of this account and region.

@@ -8,9 +8,7 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::{
-    HighWatermark, LoadCounts, LoadPeriod, PodName, Resolution, ShardUid, Timestamp,
-};
+use anabranch_domain::{HighWatermark, LoadCounts, LoadPeriod, Resolution, ShardUid, Timestamp};
 use tokio::time::Instant;
 
 use super::{AppendError, ReadError, ReplicaSelector};
@@ -119,9 +117,9 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Asks the replicas which pod leads the shard. `None` if they do not agree, and on a single server.
-    async fn leader(&self, _stream: &Stream, _shard: &Shard) -> Option<PodName> {
-        None
+    /// The health of the shard pods, and of the shards of `catalog`. At most a few seconds old.
+    async fn health(&self, _catalog: &Snapshot, _now: Timestamp) -> Arc<crate::ClusterHealth> {
+        Arc::default()
     }
 
     /// Shards with rate limiters or metrics in this process.

@@ -11,6 +11,7 @@
 mod addresses;
 mod appends;
 mod client;
+mod cluster_health;
 mod error;
 mod key_file;
 mod key_rotation;
@@ -39,6 +40,7 @@ mod tuning;
 
 pub use addresses::PodAddresses;
 pub use client::{AppendResult, Attempt, Freshness, Reader, ShardClient, ShardTraffic};
+pub use cluster_health::ClusterHealth;
 pub use error::{AppendError, ReadError, Retry};
 pub use key_file::KeyFile;
 pub use key_rotation::KeyRotation;

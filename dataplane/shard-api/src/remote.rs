@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 
 use super::PodAddresses;
 use crate::appends::PodAppender;
+use crate::cluster_health::HealthCache;
 use crate::problems::MissingKeys;
 use crate::proto::shard_service_client::ShardServiceClient;
 
@@ -28,6 +29,7 @@ pub struct RemoteShards {
     pub(crate) addresses: PodAddresses,
     pub(crate) keys: ArcSwap<KeyRing>,
     pub(crate) missing_keys: MissingKeys,
+    pub(crate) health_cache: HealthCache,
     connector: Arc<dyn Connector>,
     clients: Mutex<HashMap<PodName, Connection>>,
     /// Presumed leaders of shards that are not led by their first replica.
@@ -58,6 +60,7 @@ impl RemoteShards {
             addresses,
             keys: ArcSwap::from_pointee(keys),
             missing_keys: MissingKeys::default(),
+            health_cache: HealthCache::default(),
             connector,
             clients: Mutex::default(),
             leaders: Mutex::default(),

@@ -505,8 +505,8 @@ impl ShardClient for RemoteShards {
         self.sketch_of(shard, now).await
     }
 
-    async fn leader(&self, stream: &Stream, shard: &Shard) -> Option<PodName> {
-        self.observed_leader(stream, shard).await
+    async fn health(&self, catalog: &Snapshot, now: Timestamp) -> Arc<crate::ClusterHealth> {
+        self.cluster_health(catalog, now).await
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::Shard;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{LoadCounts, LoadPeriod, PodName, Resolution, ShardUid, Timestamp};
 use futures_util::StreamExt as _;
@@ -131,28 +131,6 @@ impl RemoteShards {
             .map(|(_, sketch)| sketch)
             .filter(|sketch| sketch.weight(now) > 0.0)
             .max_by(|one, other| one.weight(now).total_cmp(&other.weight(now)))
-    }
-
-    /// The pod that a majority of the replicas names as the leader, itself included. A leader that is cut off names itself
-    /// for a while, and followers name a lost leader until their next election.
-    pub(crate) async fn observed_leader(&self, stream: &Stream, shard: &Shard) -> Option<PodName> {
-        let views = shard.replicas.iter().map(|pod| async move {
-            let request = pb::FactsRequest {
-                shard: Some(messages::shard_to(&stream.name, shard)),
-            };
-            let mut client = self.client(pod).ok()?;
-            match in_time(client.facts(request)).await.ok()?.outcome? {
-                pb::facts_response::Outcome::Facts(facts) => facts.leader.parse::<PodName>().ok(),
-                pb::facts_response::Outcome::Refused(_) => None,
-            }
-        });
-        let views = join_all(views).await;
-        let is_leader = |(pod, view): &(&PodName, &Option<PodName>)| {
-            let votes = views.iter().flatten().filter(|named| named == pod).count();
-            view.as_ref() == Some(*pod) && 2 * votes > views.len()
-        };
-        let leader = shard.replicas.iter().zip(&views).find(is_leader);
-        leader.map(|(pod, _)| pod.clone())
     }
 }
 

@@ -21,6 +21,7 @@ mod get;
 mod kubectl;
 mod limit_args;
 mod pipe;
+mod pods;
 mod put;
 mod record;
 mod records;

@@ -9,8 +9,8 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_status::shapes::{
-    Autoscaling, Consumer, Lag, Level, Pipe, Rates, ScheduledWindow, ShardStatus, StreamDetails,
-    StreamList, StreamStatus,
+    Autoscaling, Consumer, Lag, Level, Pipe, PodList, Rates, ScheduledWindow, ShardStatus,
+    StreamDetails, StreamList, StreamStatus,
 };
 use anabranch_wire::Timestamp;
 use clap::Args;
@@ -27,6 +27,10 @@ pub(super) struct StatusArgs {
     /// Show this stream, with its shards, consumers and pipes
     stream: Option<String>,
 
+    /// Show the shard pods of a cluster, with their disks and replicas
+    #[arg(long, conflicts_with = "stream")]
+    pods: bool,
+
     /// Show the status again every two seconds, until ^C
     #[arg(long, short)]
     watch: bool,
@@ -41,7 +45,8 @@ const EXAMPLES: &str = "\
 Examples:
   anabranch status                 all streams, the worst first
   anabranch status orders          one stream: problems, shards, consumers, pipes
-  anabranch status orders --watch";
+  anabranch status orders --watch
+  anabranch status --pods          shard pods, disks and replicas";
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// The most streams on one screen.
@@ -73,6 +78,14 @@ pub(super) async fn run(args: StatusArgs) -> Result<Outcome, Failure> {
 
 async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure> {
     let as_json = args.output.output == Output::Json;
+    if args.pods {
+        let list: PodList = kinesis.call(Operation::LIST_POD_STATUS, &json!({})).await?;
+        return Ok(if as_json {
+            format!("{:#}", json!(list))
+        } else {
+            super::pods::describe(&list)
+        });
+    }
     let Some(stream) = &args.stream else {
         let list: StreamList = kinesis
             .call(Operation::LIST_STREAM_STATUS, &json!({}))
@@ -255,13 +268,13 @@ fn pipes(pipes: &[Pipe]) -> String {
     table(&["PIPE", "TO", "RATE", "STATE"], rows)
 }
 
-fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+pub(super) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
     let header = header.iter().map(ToString::to_string).collect();
     let rows: Vec<Vec<String>> = std::iter::once(header).chain(rows).collect();
     align_columns(&rows).trim_end().to_owned()
 }
 
-fn mark(level: Level) -> &'static str {
+pub(super) fn mark(level: Level) -> &'static str {
     match level {
         Level::Ok => "",
         Level::Warning => "warning: ",

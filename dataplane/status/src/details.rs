@@ -10,7 +10,6 @@ use anabranch_wire::Action;
 use crate::history::reshards;
 use crate::hot_keys::hottest_keys;
 use crate::overview::{consumers, recent_histories, shards, status};
-use crate::servers::with_tables;
 use crate::shapes::{Autoscaling, ScheduledWindow, StreamDetails};
 use crate::{Readers, Sources, traffic};
 
@@ -21,13 +20,12 @@ pub async fn describe_stream(
     stream: &Arc<Stream>,
     allowed: Vec<String>,
 ) -> StreamDetails {
-    let histories = recent_histories(sources, std::slice::from_ref(stream)).await;
+    let histories = recent_histories(sources, std::slice::from_ref(stream));
+    let (histories, servers) = tokio::join!(histories, sources.server_problems(&readers));
     let shards = shards(sources, stream, &histories);
     let lags: Vec<_> = readers.lags.iter().collect();
     let consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
-    let servers = sources.shards.server_problems(sources.snapshot).await;
-    let servers = with_tables(sources.snapshot, servers, readers.unavailable);
     let (mut status, problems) = status(
         sources, stream, &histories, &shards, &consumers, &pipes, &servers,
     )

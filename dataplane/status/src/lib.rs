@@ -13,6 +13,7 @@ mod history;
 mod hot_keys;
 mod overview;
 mod pipes;
+mod pods;
 mod search;
 mod servers;
 pub mod shapes;
@@ -26,11 +27,12 @@ use anabranch_consumers::ConsumerLag;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
-use anabranch_shard_api::ShardClient;
+use anabranch_shard_api::{ServerProblem, ShardClient};
 pub use details::describe_stream;
 pub use history::{HistoryRange, describe_history};
 pub use overview::{consider_possible_consumers, consumers, list_streams};
 pub use pipes::pipes;
+pub use pods::list_pods;
 pub use search::{SearchError, SearchInput, search};
 pub use shard::describe_shard;
 
@@ -53,6 +55,14 @@ pub struct Readers<'a> {
 }
 
 impl Sources<'_> {
+    /// What is wrong with pods and shards.
+    async fn server_problems(&self, readers: &Readers<'_>) -> Vec<ServerProblem> {
+        let health = self.shards.health(self.snapshot, self.now);
+        let (health, of_pods) = tokio::join!(health, self.shards.server_problems(self.snapshot));
+        let problems = of_pods.into_iter().chain(pods::shard_problems(&health));
+        servers::with_tables(self.snapshot, problems.collect(), readers.unavailable)
+    }
+
     /// The limits of a shard of `stream`.
     fn limits(&self, stream: &Stream) -> ShardLimits {
         let any = stream.shards.values().next_back();

@@ -12,7 +12,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
 use crate::hot_keys::heaviest_share;
-use crate::servers::{with_problems, with_tables};
+use crate::servers::with_problems;
 use crate::shapes::{
     Consumer, ConsumerKind, ConsumerShard, Lag, Level, Pipe, Problem, ShardStatus, StreamStatus,
     WorstConsumer,
@@ -34,11 +34,11 @@ pub async fn list_streams(
     readers: Readers<'_>,
     streams: &[Arc<Stream>],
 ) -> Vec<StreamStatus> {
-    let histories = recent_histories(sources, streams).await;
+    let histories = recent_histories(sources, streams);
+    let (histories, servers) = tokio::join!(histories, sources.server_problems(&readers));
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
-    let servers = sources.shards.server_problems(sources.snapshot).await;
-    let servers = &with_tables(sources.snapshot, servers, readers.unavailable);
+    let servers = &servers;
     let (histories, lags, pipes) = (&histories, &lags, &pipes);
     let statuses = streams.iter().map(|stream| {
         let status = async move {

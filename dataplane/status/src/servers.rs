@@ -61,7 +61,10 @@ pub(crate) fn with_problems(
     let of_processes = servers
         .iter()
         .filter(|it| it.shard.is_none() && it.pod.as_ref().is_none_or(has_replica));
-    let mut problems: Vec<_> = of_processes.map(|it| problem(it, text(it))).collect();
+    // The stream's own shards matter more than the tables.
+    let (of_tables, own): (Vec<_>, Vec<_>) =
+        of_processes.partition(|it| it.advice == TABLES_ADVICE);
+    let mut problems: Vec<_> = own.into_iter().map(|it| problem(it, text(it))).collect();
     for shards in by_cause(stream, servers) {
         if let Some((id, first)) = shards.first_key_value() {
             let place = match shards.len() {
@@ -71,6 +74,7 @@ pub(crate) fn with_problems(
             problems.push(problem(first, format!("{place}: {}", text(first))));
         }
     }
+    problems.extend(of_tables.into_iter().map(|it| problem(it, text(it))));
     problems.extend(others);
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
     problems

@@ -346,6 +346,46 @@ pub struct Replica {
     pub pod_name: String,
     /// False for all replicas if the leader is unknown.
     pub is_leader: bool,
+    /// Such as `is behind`. `None` for a voter that is caught up.
+    #[serde(default)]
+    pub fault: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct PodList {
+    pub now: u64,
+    /// The worst first. Empty on a single server.
+    pub pods: Vec<PodStatus>,
+    /// The first of the shards with a problem, the worst first.
+    pub faults: Vec<ShardFault>,
+    /// The number of all of them.
+    pub fault_count: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct PodStatus {
+    pub pod_name: String,
+    pub level: Level,
+    pub state: String,
+    /// `None` if the pod does not answer.
+    pub used_bytes: Option<u64>,
+    pub free_bytes: Option<u64>,
+    /// Its voters, among the shards that the caller may see.
+    pub replicas: u32,
+    pub caught_up: u32,
+    pub leaders: u32,
+}
+
+/// A shard with a voter that is not caught up, or without a leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ShardFault {
+    pub stream_name: String,
+    pub shard_id: String,
+    pub level: Level,
+    pub text: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -9,7 +9,8 @@ use anabranch_domain::{HashKey, Resolution, Timestamp};
 
 use crate::history::place;
 use crate::hot_keys::hot_keys;
-use crate::shapes::{Merge, Replica, ShardDetails, ShardStatus, Split};
+use crate::pods::replicas;
+use crate::shapes::{Merge, ShardDetails, ShardStatus, Split};
 use crate::{Sources, open_shards, traffic};
 
 const CURVE_STEP: Duration = Duration::from_secs(5);
@@ -44,11 +45,7 @@ pub async fn describe_shard(
         Some(sketch) => hot_keys(sources, stream, shard, sketch, may_read).await,
         None => Vec::new(),
     };
-    let leader = sources.shards.leader(stream, shard).await;
-    let replicas = shard.replicas.iter().map(|pod| Replica {
-        pod_name: pod.as_str().to_owned(),
-        is_leader: leader.as_ref() == Some(pod),
-    });
+    let health = sources.shards.health(sources.snapshot, now).await;
     let [before, after] = neighbours;
     let merge = |left: &Shard, right: &Shard| Merge {
         shard_to_merge: left.id.to_string(),
@@ -74,7 +71,7 @@ pub async fn describe_shard(
         parents: shard.parents().map(|parent| parent.to_string()).collect(),
         limits: traffic::limits(&limits),
         curve: traffic::curve(periods, start, CURVE_STEP, CURVE_STEPS),
-        replicas: replicas.collect(),
+        replicas: replicas(&health, shard),
         hot_keys,
         split: (shard.status.is_routable())
             .then(|| split(shard, sketch.as_ref(), now))

@@ -7,6 +7,7 @@ import { Heading } from './components/heading';
 import { AllConsumersPage } from './consumers/all-consumers-page';
 import { AllPipesPage } from './consumers/all-pipes-page';
 import { ConsumersPage } from './consumers/consumers-page';
+import { PodsPage } from './pods/pods-page';
 import { RecordsPage } from './records/records-page';
 import { path, to } from './router';
 import { ShardPage } from './shard/shard-page';
@@ -44,6 +45,7 @@ function Screen() {
   if (section === undefined || (section === 'streams' && name === undefined)) return <StreamsPage />;
   if (section === 'consumers') return <AllConsumersPage />;
   if (section === 'pipes') return <AllPipesPage />;
+  if (section === 'pods') return <PodsPage />;
   if (section === 'streams' && name !== undefined) {
     if (part === undefined) return <StreamPage key={name} name={name} />;
     if (part === 'shards' && id) return <ShardPage key={`${name} ${id}`} stream={name} shard={id} />;

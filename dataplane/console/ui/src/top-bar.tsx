@@ -32,6 +32,9 @@ export function TopBar({ session }: { session: Session }) {
         <a href={to('pipes')} aria-current={current('pipes')}>
           Pipes <PipesInTrouble />
         </a>
+        <a href={to('pods')} aria-current={current('pods')}>
+          Pods
+        </a>
       </nav>
       <div class="user">
         <span class="account" title={`Anabranch ${session.Version}`}>

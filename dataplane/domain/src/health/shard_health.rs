@@ -122,14 +122,20 @@ impl ShardHealth {
 
 impl fmt::Display for Voter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = match self.state {
-            VoterState::CaughtUp => "is caught up",
-            VoterState::Behind => "is behind",
-            VoterState::Disconnected => "is cut off from the leader",
-            VoterState::Failed => "cannot use its log",
-            VoterState::Unreachable => "is unreachable",
-            VoterState::LogLost => "has lost its log",
-        };
-        write!(f, "{} {state}", self.pod)
+        write!(f, "{} {}", self.pod, self.state)
+    }
+}
+
+/// The rest of a sentence that begins with the voter.
+impl fmt::Display for VoterState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::CaughtUp => "is caught up",
+            Self::Behind => "is behind",
+            Self::Disconnected => "is cut off from the leader",
+            Self::Failed => "cannot use its log",
+            Self::Unreachable => "is unreachable",
+            Self::LogLost => "has lost its log",
+        })
     }
 }

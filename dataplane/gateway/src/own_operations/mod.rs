@@ -51,6 +51,7 @@ operations! {
     ListConsumers,
     ListPipes,
     ListPipeState,
+    ListPodStatus,
     ListStreamStatus,
     ResetConsumer,
     SearchRecords,
@@ -109,6 +110,7 @@ async fn run(
         }
         OwnOperation::ListPipes => output(&pipes::list(services, caller).await?),
         OwnOperation::UpdatePipe => pipes::update(services, caller, body).await,
+        OwnOperation::ListPodStatus => output(&status::pods(services, caller).await),
         OwnOperation::ListStreamStatus => output(&status::list(services, caller).await?),
         OwnOperation::DescribeStreamStatus => {
             output(&status::describe(services, caller, body).await?)

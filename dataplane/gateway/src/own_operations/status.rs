@@ -1,5 +1,5 @@
-//! `ListStreamStatus`, `DescribeStreamStatus`, `DescribeStreamHistory` and `DescribeShardStatus`: what streams do, and what
-//! is wrong.
+//! `ListStreamStatus`, `DescribeStreamStatus`, `DescribeStreamHistory`, `DescribeShardStatus` and `ListPodStatus`: what
+//! streams do, and what is wrong.
 //!
 //! A caller sees the streams that it may describe. Consumers and pipes need the permission for `ListStreamConsumers`, and
 //! partition keys that for `GetRecords`.
@@ -10,10 +10,12 @@ use anabranch_consumers::ConsumerLag;
 use anabranch_domain::access::{Caller, EVERY_RESOURCE};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::{ShardId, StreamName, Timestamp};
-use anabranch_status::shapes::{Pipe, ShardDetails, StreamDetails, StreamHistory, StreamList};
+use anabranch_status::shapes::{
+    Pipe, PodList, ShardDetails, StreamDetails, StreamHistory, StreamList,
+};
 use anabranch_status::{
     HistoryRange, Readers, Sources, consider_possible_consumers, describe_history, describe_shard,
-    describe_stream, list_streams,
+    describe_stream, list_pods, list_streams,
 };
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
@@ -129,6 +131,23 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
         now: now.as_millis(),
         streams,
     })
+}
+
+/// The pods of the streams that the caller may describe. Each of these streams needs the tables, so their pods count too.
+pub(super) async fn pods(services: &Services, caller: &Caller) -> PodList {
+    let (snapshot, now) = (services.snapshot(), services.now());
+    let (internal, mut visible): (Vec<_>, Vec<_>) = snapshot
+        .streams
+        .values()
+        .cloned()
+        .partition(|it| it.name.is_internal());
+    visible.retain(|it| check_stream(services, caller, Action::DescribeStreamSummary, it).is_ok());
+    let is_unlimited = caller.is_unlimited_in(snapshot.account.id);
+    if is_unlimited || !visible.is_empty() {
+        visible.extend(internal);
+    }
+    let health = services.shards.health(&snapshot, now).await;
+    list_pods(&health, &visible, is_unlimited, now)
 }
 
 pub(super) async fn describe(

@@ -39,8 +39,9 @@ async function send(path: string, method: string, body?: unknown, cancel?: Abort
       body: body === undefined ? null : JSON.stringify(body),
       signal: cancel ?? null,
     });
-    // A proxy in front of a server that restarts answers with these.
-    if (response.status === 502 || response.status === 503 || response.status === 504) throw new Unreachable();
+    // A proxy in front of a server that restarts answers with these. The server's own errors are JSON.
+    const isOwn = response.status === 503 && response.headers.get('content-type') === 'application/json';
+    if ([502, 503, 504].includes(response.status) && !isOwn) throw new Unreachable();
     isUnreachable.value = false;
     return response;
   } catch (failure) {

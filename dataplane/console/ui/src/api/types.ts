@@ -166,7 +166,7 @@ export type ShardDetails = Rates &
     Load: number;
     Limits: Limits;
     Curve: Curve | null;
-    Replicas: { PodName: string; IsLeader: boolean }[];
+    Replicas: { PodName: string; IsLeader: boolean; Fault: string | null }[];
     HotKeys: HotKey[];
     Split: { NewStartingHashKey: string; Shares: [number, number] } | null;
     Merges: { ShardToMerge: string; AdjacentShardToMerge: string; Load: number }[];
@@ -209,6 +209,25 @@ export type SearchResult = {
   IsAtEnd: boolean;
 };
 
+export type Pod = {
+  PodName: string;
+  Level: Level;
+  State: string;
+  /** `null` if the pod does not answer. */
+  UsedBytes: number | null;
+  FreeBytes: number | null;
+  Replicas: number;
+  CaughtUp: number;
+  Leaders: number;
+};
+
+export type PodList = {
+  Now: number;
+  Pods: Pod[];
+  Faults: { StreamName: string; ShardId: string; Level: Level; Text: string }[];
+  FaultCount: number;
+};
+
 /** The operations that the console calls: what each takes and returns. */
 export type Operations = {
   ListStreamStatus: [Record<string, never>, { Now: number; Streams: StreamStatus[] }];
@@ -216,6 +235,7 @@ export type Operations = {
   DescribeStreamHistory: [{ StreamName: string; Start?: number; End?: number }, StreamHistory];
   DescribeShardStatus: [{ StreamName: string; ShardId: string }, ShardDetails];
   SearchRecords: [Search, SearchResult];
+  ListPodStatus: [Record<string, never>, PodList];
   ListPipes: [Record<string, never>, { Pipes: Pipe[] }];
   ListConsumers: [Record<string, never>, { Consumers: Consumer[] }];
   UpdatePipe: [

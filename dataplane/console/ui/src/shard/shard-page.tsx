@@ -144,9 +144,9 @@ function Facts({ stream, shard }: { stream: string; shard: ShardDetails }) {
           <>
             <dt>Replicas</dt>
             <dd>
-              {shard.Replicas.map(({ PodName, IsLeader }) => (
+              {shard.Replicas.map(({ PodName, IsLeader, Fault }) => (
                 <div key={PodName}>
-                  {PodName} {IsLeader && <small>leader</small>}
+                  {PodName} {IsLeader && <small>leader</small>} {Fault && <small class="text-Error">{Fault}</small>}
                 </div>
               ))}
               {!shard.Replicas.some((it) => it.IsLeader) && <small>The leader is unknown.</small>}

@@ -1,0 +1,89 @@
+/** Shard pods with their disks and replicas, and the shards that lack a replica. The worst come first. */
+
+import { usePolled } from '../api/poll';
+import type { Pod, PodList } from '../api/types';
+import { ErrorNotice } from '../components/error-notice';
+import { Heading } from '../components/heading';
+import { LevelMark } from '../components/level';
+import { bytes, count, shortShardId } from '../format';
+import { to } from '../router';
+
+const INTERNAL_PREFIX = 'anabranch.internal.';
+
+export function PodsPage() {
+  const { data, error } = usePolled('ListPodStatus', {}, 3);
+  return (
+    <>
+      <Heading title="Pods" />
+      {error && <ErrorNotice error={error} />}
+      {data?.Pods.length === 0 && <p class="empty">There is no shard pod that you may see. A single server has none.</p>}
+      <div class="column">
+        {data && data.Pods.length > 0 && <PodTable pods={data.Pods} />}
+        {data && data.FaultCount > 0 && <Faults list={data} />}
+      </div>
+    </>
+  );
+}
+
+function PodTable({ pods }: { pods: Pod[] }) {
+  const size = (value: number | null) => (value === null ? 'unknown' : bytes(value));
+  return (
+    <section class="card" aria-label="Shard pods">
+      <div class="scroll">
+        <table class="table">
+          <thead>
+            <tr>
+              <th scope="col">Pod</th>
+              <th scope="col">State</th>
+              {['Disk used', 'Disk free', 'Replicas caught up', 'Leads'].map((title) => (
+                <th key={title} scope="col" class="number">
+                  {title}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {pods.map((pod) => (
+              <tr key={pod.PodName}>
+                <th scope="row">{pod.PodName}</th>
+                <td>
+                  <LevelMark level={pod.Level} /> {pod.State}
+                </td>
+                <td class="number">{size(pod.UsedBytes)}</td>
+                <td class="number">{size(pod.FreeBytes)}</td>
+                <td class="number">
+                  {count(pod.CaughtUp)} of {count(pod.Replicas)}
+                </td>
+                <td class="number">{count(pod.Leaders)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
+  );
+}
+
+function Faults({ list }: { list: PodList }) {
+  const leftOut = list.FaultCount - list.Faults.length;
+  return (
+    <>
+      <ul class="problems" aria-label="Shards with a problem">
+        {list.Faults.map(({ StreamName: stream, ShardId: shard, Level: level, Text: text }) => (
+          <li key={`${stream} ${shard}`} class={level}>
+            <LevelMark level={level} />
+            <p>{text}</p>
+            {stream.startsWith(INTERNAL_PREFIX) ? (
+              <span>Lease tables and pipes</span>
+            ) : (
+              <a href={to('streams', stream, 'shards', shard)}>
+                {stream}, shard {shortShardId(shard)} →
+              </a>
+            )}
+          </li>
+        ))}
+      </ul>
+      {leftOut > 0 && <p class="muted">And {count(leftOut)} more shards.</p>}
+    </>
+  );
+}

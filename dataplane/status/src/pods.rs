@@ -1,0 +1,151 @@
+//! Shard pods, their disks and their replicas. Pure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::health::{ShardHealth, VoterState, Writes};
+use anabranch_domain::{PodName, Timestamp};
+use anabranch_shard_api::{ClusterHealth, ServerProblem};
+
+use crate::shapes::{Level, PodList, PodStatus, Replica, ShardFault};
+
+/// The worst are listed. More are counted.
+const FAULTS_MAX: usize = 100;
+
+/// The pods with replicas of `streams`. `with_other_pods` adds the rest.
+pub fn list_pods(
+    cluster: &ClusterHealth,
+    streams: &[Arc<Stream>],
+    with_other_pods: bool,
+    now: Timestamp,
+) -> PodList {
+    let mut pods = BTreeMap::new();
+    if with_other_pods {
+        let all = cluster.pods.keys().chain(cluster.unreachable.keys());
+        pods.extend(all.map(|pod| (pod, pod_status(cluster, pod))));
+    }
+    let mut faults = Vec::new();
+    for stream in streams {
+        for shard in stream.shards.values() {
+            let Some(health) = cluster.shards.get(&shard.uid) else {
+                continue;
+            };
+            for voter in &health.voters {
+                let pod = pods
+                    .entry(&voter.pod)
+                    .or_insert_with(|| pod_status(cluster, &voter.pod));
+                pod.replicas += 1;
+                pod.caught_up += u32::from(voter.state == VoterState::CaughtUp);
+                pod.leaders += u32::from(health.leader.as_ref() == Some(&voter.pod));
+            }
+            faults.extend(problem(health).map(|problem| ShardFault {
+                stream_name: stream.name.as_str().to_owned(),
+                shard_id: shard.id.to_string(),
+                level: if problem.is_error {
+                    Level::Error
+                } else {
+                    Level::Warning
+                },
+                text: problem.text,
+            }));
+        }
+    }
+    let mut pods: Vec<_> = pods.into_iter().collect();
+    for (_, pod) in &mut pods {
+        if pod.level == Level::Ok && pod.caught_up < pod.replicas {
+            pod.level = Level::Warning;
+            pod.state = format!(
+                "{} of its replicas are not caught up",
+                pod.replicas - pod.caught_up
+            );
+        }
+    }
+    pods.sort_by_key(|(name, pod)| (Reverse(pod.level), (*name).stateful_set(), name.ordinal()));
+    faults.sort_by_key(|fault| Reverse(fault.level));
+    let fault_count = faults.len() as u64;
+    faults.truncate(FAULTS_MAX);
+    PodList {
+        now: now.as_millis(),
+        pods: pods.into_iter().map(|(_, pod)| pod).collect(),
+        faults,
+        fault_count,
+    }
+}
+
+/// Without its replicas.
+fn pod_status(cluster: &ClusterHealth, pod: &PodName) -> PodStatus {
+    let report = cluster.pods.get(pod);
+    let (level, state) = match (report, cluster.unreachable.get(pod)) {
+        (None, Some(why)) => (Level::Error, format!("Unreachable: {why}")),
+        (None, None) => (Level::Error, "Unreachable".to_owned()),
+        (Some(it), _) if it.is_unwritable => (Level::Error, "Writes to its disk fail".to_owned()),
+        (Some(it), _) if it.is_storage_low => (Level::Error, "Its disk is almost full".to_owned()),
+        (Some(_), _) => (Level::Ok, "Healthy".to_owned()),
+    };
+    PodStatus {
+        pod_name: pod.as_str().to_owned(),
+        level,
+        state,
+        used_bytes: report.map(|it| it.used_bytes),
+        free_bytes: report.map(|it| it.free_bytes),
+        replicas: 0,
+        caught_up: 0,
+        leaders: 0,
+    }
+}
+
+/// The voters of a shard, and the pods that will vote.
+pub(crate) fn replicas(cluster: &ClusterHealth, shard: &Shard) -> Vec<Replica> {
+    let health = cluster.shards.get(&shard.uid);
+    let voters = health.iter().flat_map(|it| &it.voters).map(|it| &it.pod);
+    let leaving = voters.filter(|pod| !shard.replicas.contains(pod));
+    let replicas = shard.replicas.iter().chain(leaving).map(|pod| Replica {
+        pod_name: pod.as_str().to_owned(),
+        is_leader: health.is_some_and(|it| it.leader.as_ref() == Some(pod)),
+        fault: health.and_then(|health| match health.voter(pod) {
+            Some(voter) if voter.state == VoterState::CaughtUp => None,
+            Some(voter) => Some(voter.state.to_string()),
+            None => Some("does not vote yet".to_owned()),
+        }),
+    });
+    replicas.collect()
+}
+
+pub(crate) fn shard_problems(cluster: &ClusterHealth) -> impl Iterator<Item = ServerProblem> {
+    let shards = cluster.shards.iter();
+    shards.filter_map(|(uid, health)| Some(problem(health)?.in_shard(*uid)))
+}
+
+/// A full disk is reported as a problem of its pod.
+fn problem(health: &ShardHealth) -> Option<ServerProblem> {
+    let faults = health.describe_faults();
+    Some(match health.writes {
+        Writes::Accepted | Writes::StorageLow if health.is_fully_replicated() => return None,
+        Writes::Accepted | Writes::StorageLow => ServerProblem::warning(
+            format!(
+                "{} of {} replicas are caught up: {faults}.",
+                health.caught_up(),
+                health.voters.len()
+            ),
+            "Do not stop another pod of this shard until this ends. `anabranch status --pods` shows all pods.",
+        ),
+        Writes::NoLeader => ServerProblem::error(
+            "No leader is elected, so puts and reads fail.".to_owned(),
+            "If this lasts, check the network between the shard pods.",
+        ),
+        Writes::NoMajority => ServerProblem::error(
+            format!("No majority of the replicas is reachable, so puts and reads fail: {faults}."),
+            "Bring these pods back, and keep their volumes. `anabranch status --pods` shows all pods.",
+        ),
+        Writes::MajorityLost => ServerProblem::error(
+            format!("Most replicas are lost, so puts and reads fail: {faults}."),
+            "Restore the volumes, or recover from the remaining replica: see the condition DataLost of the DataStream.",
+        ),
+        Writes::Lost => ServerProblem::error(
+            format!("The records are lost: {faults}."),
+            "Restore the volumes, or delete the stream and create it again.",
+        ),
+    })
+}

@@ -17,6 +17,7 @@ PROCESSES = {
     "dataplane/catalog/": "operator, standalone",
     "dataplane/consumers/": "operator, standalone",
     "dataplane/gateway/": "gateway, standalone",
+    "dataplane/net/src/certificate_metrics.rs": "gateway, shard pod, standalone",
     "dataplane/net/": "shard pod",
     "dataplane/shard/": "shard pod, standalone",
     "dataplane/src/cluster/pipe_metrics.rs": "worker",

@@ -3,6 +3,7 @@
 //! Handles bytes and messages only. Knows nothing of streams or shards.
 
 mod bind;
+mod certificate_metrics;
 mod connection_metrics;
 mod connector;
 pub mod grpc;
@@ -15,6 +16,7 @@ mod tls;
 mod watched_file;
 
 pub use bind::bind;
+pub use certificate_metrics::CertificateMetrics;
 pub use connection_metrics::ConnectionMetrics;
 pub use connector::{Connector, Tcp};
 pub use internal_tls::{

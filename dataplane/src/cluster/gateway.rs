@@ -10,7 +10,10 @@ use anabranch_catalog_kube::{
 use anabranch_console::TokenReviewer;
 use anabranch_domain::access::Caller;
 use anabranch_gateway::{BodyBudget, Gateway, Metrics, Services, Subscriptions, store_positions};
-use anabranch_net::{ClientTimeouts, Connections, Connector, TlsFiles, WatchedFile, connector_for};
+use anabranch_net::{
+    CertificateMetrics, ClientTimeouts, Connections, Connector, TlsFiles, WatchedFile,
+    connector_for,
+};
 use anabranch_process::{
     Admin, AdminPages, Entropy, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
 };
@@ -63,7 +66,8 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let state_cache = StateCache::new(options.state_dir.clone());
     let pods = super::watch_pod_addresses(&client, &options.cluster, &state_cache, &process);
     let (tasks, ends) = (&process.tasks, &process.stop_background);
-    let tls = super::open_tls(&options.cluster, tasks, ends)?;
+    let validity = CertificateMetrics::register(&registry)?;
+    let tls = super::open_tls(validity.clone(), &options.cluster, tasks, ends)?;
     let shards = (pods, connector_for(tls.as_ref()));
     let services = services(&options, &catalog, shards, &client, &registry, &process).await?;
     let followed = Arc::clone(&catalog);
@@ -90,7 +94,7 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     });
     // The API starts only after the catalog is loaded, because without it every stream would be unknown. Probes start
     // now.
-    let certificate = watch_certificate(&options, &process)?;
+    let certificate = watch_certificate(validity, &options, &process)?;
     let admin = admin(&process, registry, &catalog);
     serve_admin(
         &options,
@@ -219,16 +223,15 @@ impl TokenReviewer for Tokens {
 
 /// The certificate of the listeners with TLS. It is reloaded when its files change.
 fn watch_certificate(
+    metrics: CertificateMetrics,
     options: &GatewayOptions,
     process: &Process,
 ) -> anyhow::Result<Option<Arc<WatchedFile<TlsFiles>>>> {
     let Some(tls) = &options.tls else {
         return Ok(None);
     };
-    let files = Arc::new(WatchedFile::open(TlsFiles::new(
-        &tls.certificate,
-        &tls.key,
-    ))?);
+    let files = TlsFiles::new(&tls.certificate, &tls.key).with_metrics(metrics);
+    let files = Arc::new(WatchedFile::open(files)?);
     spawn_file_watch(&process.tasks, &process.stop_background, &files);
     Ok(Some(files))
 }

@@ -20,7 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anabranch_catalog_kube::{Client, connect, follow_pod_addresses};
-use anabranch_net::InternalTls;
+use anabranch_net::{CertificateMetrics, InternalTls};
 use anabranch_process::StateCache;
 use anabranch_shard_api::{KeyFile, KnownAddresses, PodAddresses};
 use anyhow::Context;
@@ -67,11 +67,15 @@ fn watch_pod_addresses(
 
 /// Opens the certificate for mutual TLS between the pods and reloads it when it changes.
 fn open_tls(
+    metrics: CertificateMetrics,
     cluster: &ClusterOptions,
     tasks: &TaskTracker,
     stop_background: &CancellationToken,
 ) -> anyhow::Result<Option<InternalTls>> {
-    let tls = InternalTls::open_optional(cluster.internal_tls.as_ref())?;
+    let options = cluster.internal_tls.as_ref();
+    let tls = options
+        .map(|it| InternalTls::open_with(it, Some(metrics)))
+        .transpose()?;
     if let Some(tls) = &tls {
         tasks.spawn(
             stop_background

@@ -7,12 +7,13 @@ use std::time::Duration;
 use anabranch_net::{ClientTimeouts, Connections};
 use anabranch_pipes::Reports;
 use anabranch_process::Admin;
-use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use crate::cluster::process::Process;
 use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, bind};
 
 struct PipeMetrics {
+    pipes: IntGauge,
     ready: IntGaugeVec,
     sent: IntCounterVec,
     given_up: IntCounterVec,
@@ -33,7 +34,10 @@ impl PipeMetrics {
             "anabranch_pipe_records_given_up_total",
             "Records that the target rejected and the pipe dead-lettered or discarded",
         );
+        let pipes = IntGauge::new("anabranch_worker_pipes", "Pipes that this worker runs")?;
+        registry.register(Box::new(pipes.clone()))?;
         let metrics = Self {
+            pipes,
             ready: IntGaugeVec::new(ready, labels)?,
             sent: IntCounterVec::new(sent, labels)?,
             given_up: IntCounterVec::new(given_up, labels)?,
@@ -50,6 +54,8 @@ impl PipeMetrics {
         self.sent.reset();
         self.given_up.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
+        self.pipes
+            .set(i64::try_from(reports.len()).unwrap_or(i64::MAX));
         for (pipe, report) in &*reports {
             let (labels, health) = (&[pipe.as_str()], report.health());
             let ready = self.ready.with_label_values(labels);

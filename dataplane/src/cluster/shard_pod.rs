@@ -14,7 +14,8 @@ use anabranch_catalog_kube::{
 };
 use anabranch_domain::{PodName, ReplicaId};
 use anabranch_net::{
-    ClientTimeouts, ConnectionMetrics, Connections, Connector, connector_for, grpc, incoming,
+    CertificateMetrics, ClientTimeouts, ConnectionMetrics, Connections, Connector, connector_for,
+    grpc, incoming,
 };
 use anabranch_process::{
     AdminPages, Clock, Entropy as _, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
@@ -60,7 +61,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
     let (stop_requests, stop_background) = (CancellationToken::new(), CancellationToken::new());
     let tasks = TaskTracker::new();
-    let tls = super::open_tls(&options.cluster, &tasks, &stop_background)?;
+    let validity = CertificateMetrics::register(&registry)?;
+    let tls = super::open_tls(validity, &options.cluster, &tasks, &stop_background)?;
     // One listener for the whole run, so that no signal is missed. Process 1 of a container ignores a signal without one.
     let mut signal = pin!(stop_signal());
     let store = tokio::select! {

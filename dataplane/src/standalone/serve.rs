@@ -15,7 +15,9 @@ use anabranch_domain::AccountId;
 use anabranch_gateway::{
     Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, Services, store_positions,
 };
-use anabranch_net::{ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile};
+use anabranch_net::{
+    CertificateMetrics, ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile,
+};
 use anabranch_process::{Admin, AdminPages, Clock, Entropy, StateCache};
 use anabranch_shard::{ShardRegistry, StoreMetrics, record_load_history};
 use anabranch_shard_api::{KeyRotation, ShardLogs, ShardTuning};
@@ -110,7 +112,9 @@ impl RunningServer {
             stop_background,
         };
         server.start_background_tasks(options, components);
-        server.serve_tls(options, &gateway).await?;
+        server
+            .serve_tls(options, &gateway, &components.registry)
+            .await?;
         let pages = console(&options.console, server.listening.port(), &gateway, None);
         server
             .serve_admin(options, components, timeouts, pages)
@@ -252,14 +256,14 @@ impl RunningServer {
         &mut self,
         options: &StandaloneOptions,
         gateway: &Arc<Gateway>,
+        registry: &Registry,
     ) -> anyhow::Result<()> {
         let Some(tls) = &options.tls else {
             return Ok(());
         };
-        let files = Arc::new(WatchedFile::open(TlsFiles::new(
-            &tls.certificate,
-            &tls.key,
-        ))?);
+        let metrics = CertificateMetrics::register(registry)?;
+        let files = TlsFiles::new(&tls.certificate, &tls.key).with_metrics(metrics);
+        let files = Arc::new(WatchedFile::open(files)?);
         spawn_file_watch(&self.tasks, &self.stop_background, &files);
         let listener = bind(tls.listen).await?;
         self.listening_tls = Some(listener.local_addr()?);

@@ -39,6 +39,14 @@ def tls(certificate):
         yield server
 
 
+def test_the_validity_of_the_certificate_is_a_metric(tls, certificate):
+    text = httpx.get(f"http://127.0.0.1:{tls.admin_port}/metrics", trust_env=False).text
+    for name, option in (("start", "-startdate"), ("expiry", "-enddate")):
+        printed = subprocess.check_output(["openssl", "x509", "-in", certificate[0], "-noout", option], text=True)
+        seconds = ssl.cert_time_to_seconds(printed.strip().partition("=")[2])
+        assert f'anabranch_certificate_{name}_timestamp_seconds{{certificate="api"}} {seconds}\n' in text
+
+
 @pytest.mark.parametrize(("offered", "chosen"), [(["h2", "http/1.1"], "h2"), (["http/1.1"], "http/1.1"), (["h2"], "h2")])
 def test_alpn_chooses_the_protocol(tls, certificate, offered, chosen):
     import socket

@@ -14,6 +14,7 @@ use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVeri
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
+use crate::CertificateMetrics;
 use crate::tls::{TlsError, TlsFiles, certificates_in};
 use crate::watched_file::Source;
 
@@ -54,6 +55,7 @@ pub(super) struct CertificateFiles {
     authority: PathBuf,
     key: PathBuf,
     name: ServerName<'static>,
+    pub(super) metrics: Option<CertificateMetrics>,
 }
 
 impl CertificateFiles {
@@ -65,6 +67,7 @@ impl CertificateFiles {
             authority: directory.join("ca.crt"),
             key,
             name,
+            metrics: None,
         }
     }
 
@@ -140,11 +143,18 @@ impl Source for CertificateFiles {
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| self.own.pair(error))?
             .with_client_cert_verifier(client_verifier)
-            .with_single_cert(chain, key);
+            .with_single_cert(chain.clone(), key);
         let mut server = server.map_err(|error| self.own.pair(error))?;
         server.alpn_protocols = vec![ALPN.to_vec()];
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
+        if let Some(metrics) = &self.metrics {
+            metrics.set("internal", &chain[..1]);
+            metrics.set(
+                "internal-ca",
+                &certificates_in(&self.authority).unwrap_or_default(),
+            );
+        }
         Ok(Certificates {
             server: Arc::new(server),
             client: Arc::new(client),

@@ -24,6 +24,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::transport::server::Connected;
 
+use crate::CertificateMetrics;
 use crate::connector::{Connector, Tcp};
 use crate::internal_tls::certificates::CertificateFiles;
 use crate::watched_file::{RELOAD_INTERVAL, WatchedFile};
@@ -68,7 +69,16 @@ pub struct InternalTls {
 impl InternalTls {
     /// Loads the files. Fails if other processes would reject the certificate.
     pub fn open(options: &InternalTlsOptions) -> anyhow::Result<Self> {
-        let files = CertificateFiles::new(&options.directory, options.name.clone());
+        Self::open_with(options, None)
+    }
+
+    /// Like `open`, and reports the validity of each certificate that is loaded.
+    pub fn open_with(
+        options: &InternalTlsOptions,
+        metrics: Option<CertificateMetrics>,
+    ) -> anyhow::Result<Self> {
+        let mut files = CertificateFiles::new(&options.directory, options.name.clone());
+        files.metrics = metrics;
         let certificates = WatchedFile::open(files).with_context(|| {
             let directory = options.directory.display();
             format!("TLS between pods: {directory} must hold tls.crt, tls.key and ca.crt")

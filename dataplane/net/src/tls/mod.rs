@@ -16,6 +16,7 @@ use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::CertificateMetrics;
 use crate::watched_file::Source;
 
 /// Protocols offered to clients, the preferred one first. `SubscribeToShard` needs `h2` in several SDKs.
@@ -48,6 +49,7 @@ pub enum TlsError {
 pub struct TlsFiles {
     certificate: PathBuf,
     key: PathBuf,
+    metrics: Option<CertificateMetrics>,
 }
 
 impl TlsFiles {
@@ -55,7 +57,15 @@ impl TlsFiles {
         Self {
             certificate: certificate.into(),
             key: key.into(),
+            metrics: None,
         }
+    }
+
+    /// Reports the validity of each certificate that is loaded.
+    #[must_use]
+    pub fn with_metrics(self, metrics: CertificateMetrics) -> Self {
+        let metrics = Some(metrics);
+        Self { metrics, ..self }
     }
 
     /// Path of the certificate file.
@@ -113,9 +123,12 @@ impl Source for TlsFiles {
             .with_safe_default_protocol_versions()
             .map_err(pair)?
             .with_no_client_auth()
-            .with_single_cert(certificates, key)
+            .with_single_cert(certificates.clone(), key)
             .map_err(pair)?;
         config.alpn_protocols = ALPN.map(<[u8]>::to_vec).to_vec();
+        if let Some(metrics) = &self.metrics {
+            metrics.set("api", &certificates[..1]);
+        }
         Ok(config)
     }
 }

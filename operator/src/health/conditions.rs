@@ -11,7 +11,7 @@ use super::ObservedShard;
 const NAMED_MAX: usize = 20;
 
 /// `Ready=False`, if one of `shards` has refused writes for a while. The message names the shards with the worst cause.
-pub fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
+pub(crate) fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
     // A closed shard takes no puts anyway, and a full disk does not keep it from being read.
     let matters = |it: &&ObservedShard| it.is_unavailable() || it.shard.status.is_routable();
     let shards = shards.iter().copied().filter(matters);
@@ -54,7 +54,7 @@ pub fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
 }
 
 /// What keeps `shards` from having all their replicas caught up. Each comes with its replication factor.
-pub fn under_replication<'a>(
+pub(crate) fn under_replication<'a>(
     shards: impl Iterator<Item = (&'a ObservedShard, u32)>,
 ) -> Option<String> {
     let affected: Vec<_> = shards
@@ -104,7 +104,7 @@ fn faults(shards: &[&ObservedShard]) -> String {
 }
 
 /// Sorted, without repetitions, and of bounded length.
-pub fn list(names: impl Iterator<Item = String>) -> String {
+pub(crate) fn list(names: impl Iterator<Item = String>) -> String {
     let all: BTreeSet<String> = names.collect();
     let more = all.len().saturating_sub(NAMED_MAX);
     let mut named: Vec<_> = all.into_iter().take(NAMED_MAX).collect();

@@ -96,9 +96,14 @@ impl crate::State {
             sleep(SIGN_OUTS_PATIENCE).await;
             services.are_tables_down().await
         };
-        let is_ended = tokio::select! {
-            is_ended = services.is_signed_out(&session.user, session.id) => is_ended?,
-            true = outage => !session.began_in_outage,
+        let stored = tokio::select! {
+            stored = services.is_signed_out(&session.user, session.id) => Some(stored),
+            true = outage => None,
+        };
+        let is_ended = match stored {
+            Some(Ok(is_ended)) => is_ended,
+            Some(Err(error)) if !services.are_tables_down().await => return Err(error),
+            Some(Err(_)) | None => !session.began_in_outage,
         };
         Ok((!is_ended).then_some(caller))
     }

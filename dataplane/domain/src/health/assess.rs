@@ -32,6 +32,10 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
     let mut usable = BTreeMap::new();
     for (pod, node) in membership(shard, pods) {
         let state = match usable_replica(shard.uid, node, pods.get(pod)) {
+            // It is joining. Unless a member names its disk, the vote is that of an earlier one.
+            Ok(replica) if replica.voters.is_empty() && replica.leader.as_ref() != Some(pod) => {
+                node.map_or(VoterState::LogLost, |_| VoterState::Behind)
+            }
             Ok(replica) => {
                 usable.insert(pod, replica);
                 if replica.next_ordinal < shard.committed_before {
@@ -62,11 +66,12 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         agrees && is_majority(usable.values().filter(|it| follows(it, leader)).count())
     });
     let with_log = voters.iter().filter(|it| it.state != VoterState::LogLost);
+    let is_membership_known = voters.iter().all(|it| it.node.is_some());
     let writes = match (leader, with_log.count()) {
         (Some(pod), _) if pods.get(pod).is_some_and(|it| it.is_storage_low) => Writes::StorageLow,
         (Some(_), _) => Writes::Accepted,
         (None, 0) => Writes::Lost,
-        (None, with_log) if !is_majority(with_log) => Writes::MajorityLost,
+        (None, with_log) if is_membership_known && !is_majority(with_log) => Writes::MajorityLost,
         (None, _) if !is_majority(usable.len()) => Writes::NoMajority,
         // The first write elects a leader.
         (None, _) if is_unused => Writes::Accepted,

@@ -226,6 +226,15 @@ fn a_moving_replica_on_an_unreachable_pod_is_not_lost() {
 }
 
 #[test]
+fn joining_replicas_are_no_majority() {
+    let joining = Group::of(3).with(&[1, 2], |it| *it = ReplicaReport::default());
+    let health = joining.without(&[0]).health();
+    assert_eq!(states(&health), [Unreachable, LogLost, LogLost]);
+    // The only voter may be away while the others are added.
+    assert_eq!(health.writes, Writes::NoMajority);
+}
+
+#[test]
 fn a_leftover_log_does_not_decide_the_membership() {
     let moved = Group::of(4).with(&[0, 1, 2], |it| it.voters.truncate(3));
     let mut moved = moved.with(&[3], |it| it.leader = Some(pod(3)));

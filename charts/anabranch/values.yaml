@@ -23,8 +23,27 @@ imagePullSecrets: []
 nameOverride: ""
 # Replaces the prefix of the names of objects.
 fullnameOverride: ""
-# Labels for all objects.
+# Labels for all objects of the chart, and for shard and function pods.
 commonLabels: {}
+# For a parent chart with `condition: anabranch.enabled`. This chart ignores it.
+enabled: true
+
+# User and group ID of all pods. `platform` sets none and leaves them to the cluster, as OpenShift requires.
+podUser: 65532
+# Address that all pods listen on. "::" is IPv6 and IPv4, or only IPv4 on a node without IPv6. 0.0.0.0 is only IPv4.
+listenAddress: "::"
+
+# CPU and memory of the pods that the operator creates, if their manifest sets none. A namespace with a quota needs them.
+defaultResources:
+  # For shard pods: {requests: {cpu: 1, memory: 1Gi}, limits: {memory: 1Gi}}.
+  shard: {}
+  # For the functions of pipes.
+  function: {}
+
+rbac:
+  # Let the roles admin and edit manage streams and pipes, and read and write records. Let the role view see the objects. It
+  # needs cluster-wide permissions. null: as crds.upgrade.
+  aggregate: null
 
 crds:
   # Helm installs the files in crds/ once and never updates them. With upgrade: true, a Job updates the CRDs before each
@@ -82,8 +101,14 @@ operator:
   affinity: {}
   # Priority class of the pods.
   priorityClassName: ""
+  # Labels of the pods.
+  podLabels: {}
   # Annotations of the pods.
   podAnnotations: {}
+  # More volumes, as in the `volumes` of a pod.
+  extraVolumes: []
+  # Mounts of extraVolumes, as in the `volumeMounts` of a container.
+  extraVolumeMounts: []
   # Flags without a value in this file. `anabranch-operator --help` lists all flags.
   extraArgs: []
   # More environment variables: [{name: ANABRANCH_LOG, value: debug}]
@@ -129,8 +154,14 @@ gateway:
   topologySpread: true
   # Priority class of the pods.
   priorityClassName: ""
+  # Labels of the pods.
+  podLabels: {}
   # Annotations of the pods.
   podAnnotations: {}
+  # More volumes, as in the `volumes` of a pod.
+  extraVolumes: []
+  # Mounts of extraVolumes, as in the `volumeMounts` of a container.
+  extraVolumeMounts: []
   # Flags without a value in this file, such as --max-connections=4096. `anabranch gateway --help` lists all flags.
   extraArgs: []
   # More environment variables, as in the `env` of a container.
@@ -143,6 +174,8 @@ worker:
   # Secret with accessKeyId and secretAccessKey. The key needs the permissions to read the streams of all pipes. Defaults to the
   # key of credentials.create. Without any key, there are no workers. Changes take effect without a restart.
   credentialsSecretName: ""
+  # An existing ServiceAccount for the pods, for example one with a cloud role. The chart grants it the Role of workers.
+  serviceAccountName: ""
   # Admit a Pipe only if its author may use the streams and Secrets that it names. Without this ValidatingAdmissionPolicy, the
   # permission to create a Pipe gives all of them. It is cluster-scoped, so auto follows crds.upgrade. PRODUCTION: true.
   admissionPolicy: auto
@@ -158,8 +191,14 @@ worker:
   affinity: {}
   # Priority class of the pods.
   priorityClassName: ""
+  # Labels of the pods.
+  podLabels: {}
   # Annotations of the pods.
   podAnnotations: {}
+  # More volumes, as in the `volumes` of a pod.
+  extraVolumes: []
+  # Mounts of extraVolumes, as in the `volumeMounts` of a container.
+  extraVolumeMounts: []
   # Flags without a value in this file. `anabranch worker --help` lists all flags.
   extraArgs: []
   # More environment variables, as in the `env` of a container.
@@ -181,6 +220,8 @@ service:
   loadBalancerSourceRanges: []
   # The `externalTrafficPolicy` of the Service.
   externalTrafficPolicy: ""
+  # The `ipFamilyPolicy` of the Service. PreferDualStack gives it an address of each family that the cluster has.
+  ipFamilyPolicy: ""
 
 tls:
   # A Secret of type kubernetes.io/tls, for example from cert-manager, with a certificate for the names of the Service. Empty:
@@ -188,6 +229,13 @@ tls:
   secretName: ""
   # Port of the Service with TLS.
   port: 443
+  # Accept only TLS: the Service loses its other port, workers use TLS, and the console moves to port 9568 with TLS.
+  only: false
+  # With only: the name by which workers reach the gateways. The certificate must contain it. Defaults to
+  # <service>.<namespace>.svc.
+  serverName: ""
+  # With only: the CA certificates that workers trust. secretName defaults to tls.secretName. An empty key: those of the image.
+  ca: {secretName: "", key: ca.crt}
 
 # Mutual TLS between gateways, shard pods and the operator.
 internalTls:
@@ -233,6 +281,18 @@ pool:
     limits: {memory: 1Gi}
   # Spread over nodes and zones: Preferred, Required (one pod per node) or Disabled.
   topologySpread: Preferred
+  # Spread the pods evenly over at least this number of zones, or leave them pending. null: zones are only preferred.
+  requiredZones: null
+  # Labels of the pods.
+  podLabels: {}
+  # Annotations of the pods.
+  podAnnotations: {}
+  # An existing ServiceAccount for the pods. The chart grants it the Role of shard pods.
+  serviceAccountName: ""
+  # More volumes, as `volumes` of a ShardPool.
+  extraVolumes: []
+  # Mounts of extraVolumes, below /mnt/.
+  extraVolumeMounts: []
   # Node selector of the pods.
   nodeSelector: {}
   # Tolerations of the pods.
@@ -263,12 +323,21 @@ networkPolicy:
   # Allow only the necessary traffic: from clients to gateways, from Prometheus to the metrics ports, between the components, to
   # DNS and to the Kubernetes API. Has no effect if the network plugin does not enforce NetworkPolicies.
   enabled: true
-  # Peers that may connect to the gateways. Empty: all pods in the cluster. [{namespaceSelector: {matchLabels: {team: shop}}}]
+  # Peers that may connect to the gateways, such as [{namespaceSelector: {matchLabels: {team: shop}}}]. Workers, functions and
+  # `helm test` always may. Empty: all pods in the cluster.
   clients: []
-  # Peers that may connect to the metrics ports. Empty: all pods in the cluster.
+  # Peers that may connect to the metrics ports and the console. Empty: all pods in the cluster.
   monitoring: []
   # Ports of the Kubernetes API servers, not of their Service.
   apiServerPorts: [443, 6443]
+  # Ports of the DNS pods. Those of OpenShift use 5353.
+  dnsPorts: [53, 5353]
+  # Ports of the pods behind prometheus.url. The port of the URL is always allowed.
+  prometheusPorts: [9090]
+  # More `ingress` rules for all pods, for example for a service mesh.
+  extraIngress: []
+  # More `egress` rules for the gateways, the operator and Prometheus. The egress of other pods is not limited.
+  extraEgress: []
 
 podMonitor:
   # auto: create a PodMonitor if the cluster has that kind (Prometheus Operator). Or true or false.

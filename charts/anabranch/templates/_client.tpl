@@ -10,13 +10,46 @@ resources:
   limits: {memory: 128Mi}
 securityContext:
   {{- include "anabranch.containerSecurity" . | nindent 2 }}
+{{- with include "anabranch.clientCaMount" . }}
+volumeMounts:
+  {{- . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* The entry of a Secret with the CA of the gateways' certificate. Empty if clients need none. */}}
+{{- define "anabranch.clientCaKey" -}}
+{{- if .Values.tls.only }}{{ dig "ca" "key" "ca.crt" .Values.tls }}{{ end -}}
+{{- end -}}
+
+{{- define "anabranch.clientCaMount" -}}
+{{- if include "anabranch.clientCaKey" . -}}
+- {name: gateway-ca, mountPath: /etc/anabranch/gateway-ca, readOnly: true}
+{{- end -}}
+{{- end -}}
+
+{{/* Only this entry, because the Secret may have the private key too. */}}
+{{- define "anabranch.clientCaVolume" -}}
+{{- with include "anabranch.clientCaKey" . -}}
+- name: gateway-ca
+  secret:
+    secretName: {{ dig "ca" "secretName" "" $.Values.tls | default $.Values.tls.secretName | quote }}
+    items: [{key: {{ . | quote }}, path: ca.crt}]
+{{- end -}}
 {{- end -}}
 
 {{/* Endpoint and credentials: (list . "name of a Secret"). Without a name, the chart's own access key. */}}
 {{- define "anabranch.clientEnv" -}}
 {{- $top := index . 0 -}}
 {{- $secret := index . 1 | default (ternary (include "anabranch.credentials" $top) "" $top.Values.credentials.create) -}}
-- {name: ANABRANCH_ENDPOINT, value: "http://{{ include "anabranch.service" $top }}.{{ $top.Release.Namespace }}:{{ $top.Values.service.port }}"}
+{{- $host := printf "%s.%s" (include "anabranch.service" $top) $top.Release.Namespace -}}
+{{- if $top.Values.tls.only -}}
+- {name: ANABRANCH_ENDPOINT, value: "https://{{ $top.Values.tls.serverName | default (printf "%s.svc" $host) }}:{{ $top.Values.tls.port }}"}
+{{- else -}}
+- {name: ANABRANCH_ENDPOINT, value: "http://{{ $host }}:{{ $top.Values.service.port }}"}
+{{- end }}
+{{- if include "anabranch.clientCaKey" $top }}
+- {name: AWS_CA_BUNDLE, value: /etc/anabranch/gateway-ca/ca.crt}
+{{- end }}
 - {name: AWS_REGION, value: {{ $top.Values.region | quote }}}
 {{- if $secret }}
 {{- /* A gateway may not have generated the chart's key yet. A worker watches the Secret, so it need not wait. */}}

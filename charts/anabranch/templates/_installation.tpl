@@ -18,6 +18,19 @@ replace-after: {{ .Values.placement.replaceAfterSeconds | int | quote }}
 catch-up-rate: {{ . | quote }}
 {{- end }}
 network-policies: {{ .Values.networkPolicy.enabled | quote }}
+{{- with .Values.networkPolicy.monitoring }}
+monitoring-peers: {{ toJson . | quote }}
+{{- end }}
+pod-user: {{ include "anabranch.podUser" . | quote }}
+pod-listen-address: {{ .Values.listenAddress | default "::" | quote }}
+{{- with .Values.commonLabels }}
+pod-labels: {{ toJson . | quote }}
+{{- end }}
+{{- range $pods, $resources := .Values.defaultResources }}
+{{- with $resources }}
+{{ $pods }}-resources: {{ toJson . | quote }}
+{{- end }}
+{{- end }}
 {{- with .Values.encryption.keysSecretName }}
 encryption-keys-secret: {{ . | quote }}
 {{- end }}

@@ -1,10 +1,22 @@
 {{/* Common settings of all pods: the Pod Security level `restricted`, and probes on the admin port. */}}
 
+{{/* Here and below, `default` serves `helm upgrade --reuse-values` from a release without the value. */}}
+{{- define "anabranch.podUser" -}}
+{{- .Values.podUser | default 65532 | toJson | trimAll "\"" -}}
+{{- end -}}
+
+{{/* The host of all listeners, for HOST:PORT. */}}
+{{- define "anabranch.listenHost" -}}
+{{- .Values.listenAddress | default "::" | replace "::" "[::]" -}}
+{{- end -}}
+
 {{- define "anabranch.podSecurity" -}}
 runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
+{{- if ne (include "anabranch.podUser" .) "platform" }}
+runAsUser: {{ include "anabranch.podUser" . }}
+runAsGroup: {{ include "anabranch.podUser" . }}
+fsGroup: {{ include "anabranch.podUser" . }}
+{{- end }}
 seccompProfile:
   type: RuntimeDefault
 {{- end -}}
@@ -43,4 +55,31 @@ readinessProbe:
 {{- end -}}
 {{- end -}}
 {{- with $found }}{{ toYaml . }}{{ end -}}
+{{- end -}}
+
+{{/* Labels and annotations of a component's pods: (list . "gateway"). */}}
+{{- define "anabranch.podMetadata" -}}
+{{- $own := index (index . 0).Values (index . 1) -}}
+labels:
+  {{- merge (dict) ($own.podLabels | default dict) (include "anabranch.podLabels" . | fromYaml) | toYaml | nindent 2 }}
+{{- with $own.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* The items of a list as YAML, or nothing. */}}
+{{- define "anabranch.items" -}}
+{{- with . }}{{ toYaml . }}{{ end -}}
+{{- end -}}
+
+{{/* `resources` with all quantities as text: a custom resource has no type for a number such as 0.5. */}}
+{{- define "anabranch.quantities" -}}
+{{- $resources := dict -}}
+{{- range $kind, $quantities := . -}}
+{{- $texts := dict -}}
+{{- range $name, $value := $quantities }}{{ $_ := set $texts $name (toJson $value | trimAll "\"") }}{{ end -}}
+{{- $_ := set $resources $kind $texts -}}
+{{- end -}}
+{{- toYaml $resources -}}
 {{- end -}}

@@ -3,6 +3,9 @@
 {{- if and (kindIs "invalid" .Values.pool.replicas) (gt (int .Values.pool.minReplicas) (int .Values.pool.maxReplicas)) -}}
 {{- fail "pool.minReplicas must not be greater than pool.maxReplicas" -}}
 {{- end -}}
+{{- if and .Values.tls.only (not .Values.tls.secretName) -}}
+{{- fail "tls.only requires tls.secretName: set it to a Secret of type kubernetes.io/tls" -}}
+{{- end -}}
 {{- with .Values.gateway.autoscaling -}}
 {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) -}}
 {{- fail "gateway.autoscaling.minReplicas must not be greater than gateway.autoscaling.maxReplicas" -}}

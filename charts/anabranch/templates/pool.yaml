@@ -24,8 +24,14 @@ spec:
     storageClassName: {{ . }}
     {{- end }}
   resources:
-    {{- toYaml .resources | nindent 4 }}
+    {{- include "anabranch.quantities" .resources | nindent 4 }}
   topologySpread: {{ .topologySpread }}
+  {{- $fields := dict "requiredZones" .requiredZones "labels" .podLabels "annotations" .podAnnotations "serviceAccountName" .serviceAccountName "volumes" .extraVolumes "volumeMounts" .extraVolumeMounts }}
+  {{- range $field, $value := $fields }}
+  {{- with $value }}
+  {{- dict $field . | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
   {{- with include "anabranch.scheduling" (list $ .) }}
   {{- . | nindent 2 }}
   {{- end }}

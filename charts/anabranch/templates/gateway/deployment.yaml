@@ -21,12 +21,7 @@ spec:
       {{- include "anabranch.selector" (list . "gateway") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "anabranch.podLabels" (list . "gateway") | nindent 8 }}
-      {{- with .Values.gateway.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "anabranch.podMetadata" (list . "gateway") | nindent 6 }}
     spec:
       serviceAccountName: {{ include "anabranch.fullname" . }}-gateway
       terminationGracePeriodSeconds: {{ .Values.gateway.terminationGracePeriodSeconds }}
@@ -57,15 +52,21 @@ spec:
           command: [anabranch]
           args:
             - gateway
-            - --listen=0.0.0.0:4567
-            - --admin-listen=0.0.0.0:9567
+            {{- if .Values.tls.only }}
+            # Only for `kubectl port-forward`, whose tunnel ends inside of the pod.
+            - --listen=127.0.0.1:4567
+            - --console-tls-listen={{ include "anabranch.listenHost" . }}:9568
+            {{- else }}
+            - --listen={{ include "anabranch.listenHost" . }}:4567
+            {{- end }}
+            - --admin-listen={{ include "anabranch.listenHost" . }}:9567
             - --namespace={{ .Release.Namespace }}
             - --account-id={{ .Values.accountId }}
             - --region={{ .Values.region }}
             - --token-key-file=/etc/anabranch/token/key
             - --state-dir=/var/run/anabranch
             {{- if .Values.tls.secretName }}
-            - --tls-listen=0.0.0.0:4568
+            - --tls-listen={{ include "anabranch.listenHost" . }}:4568
             - --tls-cert=/etc/anabranch/tls/tls.crt
             - --tls-key=/etc/anabranch/tls/tls.key
             {{- end }}
@@ -95,7 +96,11 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
+            {{- if .Values.tls.only }}
+            - {name: console, containerPort: 9568}
+            {{- else }}
             - {name: kinesis, containerPort: 4567}
+            {{- end }}
             {{- if .Values.tls.secretName }}
             - {name: kinesis-tls, containerPort: 4568}
             {{- end }}
@@ -120,6 +125,9 @@ spec:
             {{- if .Values.encryption.keysSecretName }}
             - {name: keys, mountPath: /etc/anabranch/keys, readOnly: true}
             {{- end }}
+            {{- with .Values.gateway.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         # Cache of the custom resources and access keys, for a container that restarts while the Kubernetes API is unavailable. It
         # is in memory and is deleted with the pod.
@@ -137,4 +145,7 @@ spec:
         {{- with .Values.encryption.keysSecretName }}
         - name: keys
           secret: {secretName: {{ . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.gateway.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}

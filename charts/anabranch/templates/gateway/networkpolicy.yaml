@@ -13,19 +13,23 @@ spec:
   policyTypes: [Ingress, Egress]
   ingress:
     - ports:
+        {{- if not .Values.tls.only }}
         - {port: kinesis, protocol: TCP}
+        {{- end }}
         {{- if .Values.tls.secretName }}
         - {port: kinesis-tls, protocol: TCP}
         {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:
         {{- toYaml . | nindent 8 }}
+        {{- range list "worker" "test" }}
+        - podSelector:
+            matchLabels:
+              {{- include "anabranch.selector" (list $ .) | nindent 14 }}
+        {{- end }}
+        - podSelector: {matchLabels: {app.kubernetes.io/name: anabranch, app.kubernetes.io/component: function}}
       {{- end }}
-    - ports: [{port: admin, protocol: TCP}]
-      {{- with .Values.networkPolicy.monitoring }}
-      from:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "anabranch.adminIngress" (list . (and .Values.tls.only "console")) | nindent 4 }}
   egress:
     {{- include "anabranch.egress" . | nindent 4 }}
     - ports: [{port: 4569, protocol: TCP}]

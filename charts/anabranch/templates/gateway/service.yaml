@@ -23,14 +23,19 @@ spec:
   {{- with .Values.service.externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector:
     {{- include "anabranch.selector" (list . "gateway") | nindent 4 }}
   ports:
+    {{- if not .Values.tls.only }}
     - name: kinesis
       port: {{ .Values.service.port }}
       targetPort: kinesis
       protocol: TCP
       appProtocol: http
+    {{- end }}
     {{- if .Values.tls.secretName }}
     - name: kinesis-tls
       port: {{ .Values.tls.port }}

@@ -13,12 +13,7 @@ spec:
       {{- include "anabranch.selector" (list . "operator") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "anabranch.podLabels" (list . "operator") | nindent 8 }}
-      {{- with .Values.operator.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "anabranch.podMetadata" (list . "operator") | nindent 6 }}
     spec:
       serviceAccountName: {{ include "anabranch.fullname" . }}-operator
       {{- with .Values.imagePullSecrets }}
@@ -37,7 +32,7 @@ spec:
           command: [anabranch-operator]
           args:
             - --namespace={{ .Release.Namespace }}
-            - --admin-listen=0.0.0.0:9567
+            - --admin-listen={{ include "anabranch.listenHost" . }}:9567
             {{- with .Values.operator.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -64,11 +59,11 @@ spec:
             {{- toYaml .Values.operator.resources | nindent 12 }}
           securityContext:
             {{- include "anabranch.containerSecurity" . | nindent 12 }}
-          {{- with list (include "anabranch.prometheusMounts" .) (include "anabranch.internalTlsMount" .) (include "anabranch.certificatesMount" .) | compact | join "\n" }}
+          {{- with list (include "anabranch.prometheusMounts" .) (include "anabranch.internalTlsMount" .) (include "anabranch.certificatesMount" .) (include "anabranch.items" .Values.operator.extraVolumeMounts) | compact | join "\n" }}
           volumeMounts:
             {{- . | nindent 12 }}
           {{- end }}
-      {{- with list (include "anabranch.prometheusVolumes" .) (include "anabranch.internalTlsVolume" .) (include "anabranch.certificatesVolume" .) | compact | join "\n" }}
+      {{- with list (include "anabranch.prometheusVolumes" .) (include "anabranch.internalTlsVolume" .) (include "anabranch.certificatesVolume" .) (include "anabranch.items" .Values.operator.extraVolumes) | compact | join "\n" }}
       volumes:
         {{- . | nindent 8 }}
       {{- end }}

@@ -13,11 +13,7 @@ spec:
       {{- include "anabranch.selector" (list . "operator") | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    - ports: [{port: admin, protocol: TCP}]
-      {{- with .Values.networkPolicy.monitoring }}
-      from:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "anabranch.adminIngress" (list .) | nindent 4 }}
   egress:
     {{- include "anabranch.egress" . | nindent 4 }}
     {{- if $isWide }}
@@ -34,8 +30,12 @@ spec:
               {{- include "anabranch.selector" (list . "prometheus") | nindent 14 }}
     {{- end }}
     {{- with .Values.prometheus.url }}
-    # Prometheus at prometheus.url.
-    - ports: [{port: {{ include "anabranch.prometheusPort" . }}, protocol: TCP}]
+    # Prometheus at prometheus.url. Most network plugins see the port of the pod, not that of its Service.
+    - ports:
+        - {port: {{ include "anabranch.prometheusPort" . }}, protocol: TCP}
+        {{- range dig "prometheusPorts" (list 9090) $.Values.networkPolicy }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
     {{- end }}
     # State and load of shard pods.
     - ports: [{port: 4569, protocol: TCP}, {port: 9567, protocol: TCP}]

@@ -46,13 +46,15 @@ data:
         # The series of the operator have a namespace label of their own.
         honor_labels: true
         dns_sd_configs:
-          - type: A
+          {{- range $type := list "A" "AAAA" }}
+          - type: {{ $type }}
             port: 9567
             refresh_interval: 5s
             names:
               {{- range $component := $components }}
               - {{ include "anabranch.fullname" $ }}-{{ $component }}-metrics.{{ $.Release.Namespace }}.svc
               {{- end }}
+          {{- end }}
         relabel_configs:
           - {target_label: namespace, replacement: {{ .Release.Namespace }}}
   rules.yml: |

@@ -41,6 +41,10 @@ spec:
   {{- end }}
   securityContext:
     {{- include "anabranch.podSecurity" . | nindent 4 }}
+  {{- with include "anabranch.clientCaVolume" . }}
+  volumes:
+    {{- . | nindent 4 }}
+  {{- end }}
   initContainers:
     - name: put
       {{- include "anabranch.client" . | nindent 6 }}

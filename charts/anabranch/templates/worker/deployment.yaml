@@ -13,14 +13,9 @@ spec:
       {{- include "anabranch.selector" (list . "worker") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "anabranch.podLabels" (list . "worker") | nindent 8 }}
-      {{- with .Values.worker.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "anabranch.podMetadata" (list . "worker") | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "anabranch.fullname" . }}-worker
+      serviceAccountName: {{ .Values.worker.serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) | quote }}
       terminationGracePeriodSeconds: 30
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
@@ -40,7 +35,7 @@ spec:
             - worker
             - --namespace={{ .Release.Namespace }}
             - --pod-name=$(POD_NAME)
-            - --admin-listen=0.0.0.0:9567
+            - --admin-listen={{ include "anabranch.listenHost" . }}:9567
             {{- with .Values.worker.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -62,4 +57,12 @@ spec:
             {{- toYaml .Values.worker.resources | nindent 12 }}
           securityContext:
             {{- include "anabranch.containerSecurity" . | nindent 12 }}
+          {{- with list (include "anabranch.clientCaMount" .) (include "anabranch.items" .Values.worker.extraVolumeMounts) | compact | join "\n" }}
+          volumeMounts:
+            {{- . | nindent 12 }}
+          {{- end }}
+      {{- with list (include "anabranch.clientCaVolume" .) (include "anabranch.items" .Values.worker.extraVolumes) | compact | join "\n" }}
+      volumes:
+        {{- . | nindent 8 }}
+      {{- end }}
 {{- end }}

@@ -13,9 +13,5 @@ spec:
   # Egress is not limited, because the targets of pipes can be anywhere.
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: admin, protocol: TCP}]
-      {{- with .Values.networkPolicy.monitoring }}
-      from:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "anabranch.adminIngress" (list .) | nindent 4 }}
 {{- end }}

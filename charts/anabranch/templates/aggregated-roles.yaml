@@ -1,0 +1,37 @@
+{{- /* Kubernetes adds these rules to its roles view, edit and admin. Each includes the rules of the one before it. The names contain
+       the namespace, so that each installation owns its roles. */ -}}
+{{- $aggregate := (.Values.rbac | default dict).aggregate }}
+{{- if kindIs "bool" $aggregate | ternary $aggregate .Values.crds.upgrade }}
+{{- $name := printf "%s-%s" .Release.Namespace (include "anabranch.fullname" .) }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-view
+  labels:
+    {{- include "anabranch.labels" (list . "users") | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-edit
+  labels:
+    {{- include "anabranch.labels" (list . "users") | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  # Only the operator writes shards and statuses.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/scale, shardpools/scale]
+    verbs: [get, update, patch]
+  # These roles can read the Secrets with access keys anyway.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/records]
+    verbs: [get, create]
+{{- end }}

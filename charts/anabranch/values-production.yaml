@@ -1,0 +1,52 @@
+# A starting point for production: three zones, three replicas, and TLS on every connection that carries records to or
+# between the gateways, the workers and the shard pods. docs/production.md lists what must exist before the installation.
+#
+#   helm install anabranch charts/anabranch -f charts/anabranch/values-production.yaml -f your-values.yaml
+
+operator:
+  replicas: 2
+
+gateway:
+  replicas: 3
+  defaultReplicationFactor: 3
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+    limits: {memory: 512Mi}
+
+worker:
+  replicas: 2
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 1Gi}
+
+tls:
+  secretName: anabranch-tls
+  only: true
+
+internalTls:
+  secretName: between-pods
+  mode: Strict
+
+pool:
+  minReplicas: 3
+  topologySpread: Required
+  requiredZones: 3
+  storage:
+    size: 100Gi
+  resources: &shard
+    requests: {cpu: 1, memory: 2Gi}
+    limits: {memory: 2Gi}
+
+defaultResources:
+  shard: *shard
+  function:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 512Mi}
+
+networkPolicy:
+  # The pods of this namespace, and of namespaces with this label.
+  clients:
+    - podSelector: {}
+    - namespaceSelector: {matchLabels: {anabranch.dev/client: "true"}}
+  monitoring:
+    - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}

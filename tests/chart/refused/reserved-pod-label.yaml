@@ -1,0 +1,2 @@
+# says: app.kubernetes.io/component
+worker: {podLabels: {app.kubernetes.io/component: gateway}}

@@ -1,0 +1,2 @@
+# says: podUser
+podUser: 0

@@ -1,0 +1,2 @@
+# says: tls.only requires tls.secretName
+tls: {only: true}

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -28,10 +30,17 @@ def template(chart: Path, *arguments: str | Path) -> subprocess.CompletedProcess
     return helm("template", "anabranch", chart, "--namespace=kinesis", f"--kube-version={KUBERNETES}", *arguments)
 
 
-def rendered(case: Path) -> list[dict]:
-    done = template(CHART, "--values", case)
+def rendered(case: Path, *arguments: str) -> list[dict]:
+    done = template(CHART, "--values", case, *arguments)
     assert done.returncode == 0, done.stderr
     return [document for document in yaml.safe_load_all(done.stdout) if document]
+
+
+def with_values(values: dict, *arguments: str) -> list[dict]:
+    with tempfile.NamedTemporaryFile("w") as file:
+        json.dump(values, file)
+        file.flush()
+        return rendered(Path(file.name), *arguments)
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.stem)
@@ -125,7 +134,9 @@ def test_rights_are_named_and_few(case):
         name = document["metadata"]["name"]
         for rule in document["rules"]:
             assert "*" not in rule["apiGroups"] + rule["resources"] + rule["verbs"], name
-        if document["kind"] == "ClusterRole":
+        if "aggregate-to-" in str(document["metadata"]["labels"]):
+            assert {group for rule in document["rules"] for group in rule["apiGroups"]} == {"anabranch.dev"}, name
+        elif document["kind"] == "ClusterRole":
             is_wide = case.stem == "all-namespaces" and document["rules"] == [installations]
             assert name.endswith("upgrade-crds") or is_wide, name
 
@@ -145,7 +156,9 @@ def test_an_operator_elsewhere_has_the_rights_of_one_here():
     elsewhere, by = granted("operator-elsewhere")
     assert by == {("anabranch-system", "anabranch-operator")}
     secret = {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["between-pods"], "verbs": ["get"]}
-    assert elsewhere == [*here, secret]
+    own_removal = {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["list"]}
+    assert [rule for rule in elsewhere if rule not in here] == [secret]
+    assert [rule for rule in here if rule not in elsewhere] == [own_removal]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.stem)

@@ -14,7 +14,11 @@ pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda
 CHART = interface.ROOT / "charts" / "anabranch"
 #: Limits that are higher now. `docs/upgrading.md` names them.
 RAISED_VALUES = {'.prometheus.resources.limits.memory = "512Mi"'}
-RAISED_SETTINGS = {'Deployment/anabranch-prometheus.spec.template.spec.volumes[data].emptyDir.sizeLimit = "2Gi"'}
+RAISED_SETTINGS = {
+    'Deployment/anabranch-prometheus.spec.template.spec.volumes[data].emptyDir.sizeLimit = "2Gi"',
+    # `[::]` includes these addresses.
+    'Deployment/anabranch-gateway.spec.template.spec.containers[gateway].args[] = "--tls-listen=0.0.0.0:4568"',
+}
 
 
 @pytest.fixture(scope="module")

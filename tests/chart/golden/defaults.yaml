@@ -23,9 +23,14 @@ spec:
   ingress:
     - ports:
         - {port: kinesis, protocol: TCP}
-    - ports: [{port: admin, protocol: TCP}]
+    - ports:
+        - {port: admin, protocol: TCP}
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     - ports:
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
@@ -55,9 +60,14 @@ spec:
       app.kubernetes.io/component: operator
   policyTypes: [Ingress, Egress]
   ingress:
-    - ports: [{port: admin, protocol: TCP}]
+    - ports:
+        - {port: admin, protocol: TCP}
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     - ports:
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
@@ -89,7 +99,8 @@ spec:
   # Egress is not limited, because the targets of pipes can be anywhere.
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: admin, protocol: TCP}]
+    - ports:
+        - {port: admin, protocol: TCP}
 ---
 # Source: anabranch/templates/gateway/disruption.yaml
 apiVersion: policy/v1
@@ -142,6 +153,9 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
+  # Kept for the operator's last requests: see removal-rbac.yaml.
+  annotations:
+    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: v1
@@ -157,6 +171,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/worker/rbac.yaml
 apiVersion: v1
@@ -212,8 +228,8 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
 type: Opaque
-data:
-  key: "bWFkZS11cC1mb3ItYS1zbmFwc2hvdC1tYWRlLXVwLWZvci1hLXNuYXBzaG90"
+stringData:
+  key: "made-up-for-a-snapshot-made-up-for-a-snapshot"
 ---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
@@ -231,6 +247,52 @@ metadata:
     app.kubernetes.io/component: installation
 data:
   operator-namespace: kinesis
+---
+# Source: anabranch/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-view
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: users
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    verbs: [get, list, watch]
+---
+# Source: anabranch/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-edit
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: users
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  # Only the operator writes shards and statuses.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/scale, shardpools/scale]
+    verbs: [get, update, patch]
+  # These roles can read the Secrets with access keys anyway.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/records]
+    verbs: [get, create]
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -275,6 +337,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch]
+  # The keys that the first gateway generates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [anabranch-token-key, anabranch-credentials]
+    verbs: [patch]
 ---
 # Source: anabranch/templates/operator/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -333,7 +400,7 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch]
-  # Nodes and zones of shard pods, lost pods, and pods of functions that crash.
+  # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, delete]
@@ -367,6 +434,39 @@ rules:
     resources: [leases]
     verbs: [get, create, patch, update]
 ---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    helm.sh/resource-policy: keep
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams]
+    verbs: [list, patch]
+  # Whether the namespace, the release or the operator is being deleted.
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: ["kinesis"]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-installation]
+    verbs: [get]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list]
+---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -381,6 +481,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -415,6 +517,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
+  # Its own access key.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-credentials"]
+    verbs: [list, watch]
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -485,6 +592,31 @@ subjects:
     name: anabranch-operator
     namespace: kinesis
 ---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    helm.sh/resource-policy: keep
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-removal
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -499,6 +631,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -586,10 +720,10 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: gateway
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
     spec:
       serviceAccountName: anabranch-gateway
       terminationGracePeriodSeconds: 30
@@ -624,8 +758,8 @@ spec:
           command: [anabranch]
           args:
             - gateway
-            - --listen=0.0.0.0:4567
-            - --admin-listen=0.0.0.0:9567
+            - --listen=[::]:4567
+            - --admin-listen=[::]:9567
             - --namespace=kinesis
             - --account-id=000000000000
             - --region=us-east-1
@@ -633,6 +767,8 @@ spec:
             - --state-dir=/var/run/anabranch
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
+            - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
           ports:
@@ -701,10 +837,10 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: operator
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
     spec:
       serviceAccountName: anabranch-operator
       securityContext:
@@ -721,7 +857,7 @@ spec:
           command: [anabranch-operator]
           args:
             - --namespace=kinesis
-            - --admin-listen=0.0.0.0:9567
+            - --admin-listen=[::]:9567
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -731,6 +867,8 @@ spec:
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
             - {name: ANABRANCH_LOG_FORMAT, value: "json"}
             - {name: ANABRANCH_NETWORK_POLICIES, value: "true"}
+            - {name: ANABRANCH_POD_LISTEN_ADDRESS, value: "::"}
+            - {name: ANABRANCH_POD_USER, value: "65532"}
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
@@ -789,12 +927,12 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: worker
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
     spec:
-      serviceAccountName: anabranch-worker
+      serviceAccountName: "anabranch-worker"
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -812,7 +950,7 @@ spec:
             - worker
             - --namespace=kinesis
             - --pod-name=$(POD_NAME)
-            - --admin-listen=0.0.0.0:9567
+            - --admin-listen=[::]:9567
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -820,9 +958,10 @@ spec:
             - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
             - {name: AWS_REGION, value: "us-east-1"}
             - name: AWS_ACCESS_KEY_ID
-              valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId}}
+              valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId, optional: true}}
             - name: AWS_SECRET_ACCESS_KEY
-              valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey}}
+              valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
+            - {name: ANABRANCH_CREDENTIALS_SECRET, value: "anabranch-credentials"}
           ports:
             - {name: admin, containerPort: 9567}
           startupProbe:
@@ -922,6 +1061,286 @@ spec:
       cpu: 50m
       memory: 128Mi
   topologySpread: Preferred
+---
+# Source: anabranch/templates/pool-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-pools
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [shardpools]
+        operations: [DELETE]
+  matchConditions:
+    # It deletes the pool of a stream that has just been deleted.
+    - name: not-the-garbage-collector
+      expression: >-
+        !(request.userInfo.username in
+        ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:kube-controller-manager'])
+  validations:
+    - expression: >-
+        oldObject.?status.?streams.orValue(0) == 0
+        || oldObject.metadata.?annotations[?'anabranch.dev/allow-deletion'].orValue('') == 'true'
+        || namespaceObject.status.phase == 'Terminating'
+      reason: Forbidden
+      message: >-
+        streams use this ShardPool, and its pods would stop: delete the DataStreams first, or annotate the pool with
+        anabranch.dev/allow-deletion=true
+---
+# Source: anabranch/templates/worker/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-pipes
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+spec:
+  failurePolicy: Fail
+  # With all defaults, so that the stored object does not differ.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: "kinesis"}
+    objectSelector: {}
+    resourceRules:
+      - {apiGroups: [anabranch.dev], apiVersions: ["*"], resources: [pipes], operations: [CREATE, UPDATE], scope: Namespaced}
+  matchConditions:
+    - name: changes-more-than-metadata-and-paused
+      expression: >-
+        oldObject == null
+        || dyn(oldObject.spec).exists(field, !(field in dyn(object.spec)))
+        || dyn(object.spec).exists(field, field != 'paused'
+        && !(field in dyn(oldObject.spec) && dyn(object.spec)[field] == dyn(oldObject.spec)[field]))
+  variables:
+    - name: spec
+      expression: dyn(object.spec)
+    - name: target
+      expression: variables.spec.to.map(kind, variables.spec.to[kind])[0]
+    - name: code
+      expression: >-
+        'function' in variables.spec.to ? variables.target : has(variables.spec.transform) ? variables.spec.transform : dyn({})
+    - name: pod
+      expression: variables.code.?podTemplate.orValue({})
+    - name: env
+      expression: variables.code.?env.orValue([])
+    - name: envFrom
+      expression: variables.code.?envFrom.orValue([])
+    - name: volumes
+      expression: variables.pod.?volumes.orValue([])
+    - name: secrets
+      expression: >-
+        [variables.target.?credentials, variables.target.?staging.credentials, variables.target.?password.name, variables.target.?accessKey.name]
+        .map(it, string(it.orValue('')))
+        + variables.env.map(it, string(it.?valueFrom.secretKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?secretRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?secret.secretName.orValue('')))
+        + variables.pod.?imagePullSecrets.orValue([]).map(it, string(it.name))
+    - name: configMaps
+      expression: >-
+        variables.env.map(it, string(it.?valueFrom.configMapKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?configMapRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+    # The Secrets include the access keys, so this permission gives all streams too.
+    - name: readsAllSecrets
+      expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    - name: readsAllConfigMaps
+      expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
+    - name: createsPods
+      expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+    # Fields that are added later need the permission too.
+    - name: podFields
+      expression: >-
+        variables.pod.filter(field,
+        !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
+    # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
+    # and have no authorizer.
+    - name: unchecked0
+      expression: >-
+        variables.secrets.filter(name, name != '').map(name, ['secrets', string(name)])
+        + variables.configMaps.filter(name, name != '').map(name, ['configmaps', string(name)])
+    - {name: unchecked1, expression: "variables.unchecked0.filter(it, it != variables.unchecked0[0])"}
+    - {name: unchecked2, expression: "variables.unchecked1.filter(it, it != variables.unchecked1[0])"}
+    - {name: unchecked3, expression: "variables.unchecked2.filter(it, it != variables.unchecked2[0])"}
+    - {name: unchecked4, expression: "variables.unchecked3.filter(it, it != variables.unchecked3[0])"}
+    - {name: unchecked5, expression: "variables.unchecked4.filter(it, it != variables.unchecked4[0])"}
+    - {name: unchecked6, expression: "variables.unchecked5.filter(it, it != variables.unchecked5[0])"}
+    - {name: unchecked7, expression: "variables.unchecked6.filter(it, it != variables.unchecked6[0])"}
+    - {name: unchecked8, expression: "variables.unchecked7.filter(it, it != variables.unchecked7[0])"}
+    - {name: unchecked9, expression: "variables.unchecked8.filter(it, it != variables.unchecked8[0])"}
+    - {name: unchecked10, expression: "variables.unchecked9.filter(it, it != variables.unchecked9[0])"}
+    - {name: unchecked11, expression: "variables.unchecked10.filter(it, it != variables.unchecked10[0])"}
+    - {name: unchecked12, expression: "variables.unchecked11.filter(it, it != variables.unchecked11[0])"}
+    - {name: unchecked13, expression: "variables.unchecked12.filter(it, it != variables.unchecked12[0])"}
+    - {name: unchecked14, expression: "variables.unchecked13.filter(it, it != variables.unchecked13[0])"}
+    - {name: unchecked15, expression: "variables.unchecked14.filter(it, it != variables.unchecked14[0])"}
+    - {name: unchecked16, expression: "variables.unchecked15.filter(it, it != variables.unchecked15[0])"}
+  validations:
+    - reason: Forbidden
+      expression: variables.readsAllSecrets || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.stream).check('get').allowed()
+      messageExpression: >-
+        'the pipe reads the stream ' + string(variables.spec.stream) + ': you need `get` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.to.stream) || has(variables.target.endpoint) || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.target.name).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.onFailure) || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.onFailure.stream).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.spec.onFailure.stream) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.pod.serviceAccountName) || variables.createsPods
+        || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(request.namespace).name(variables.pod.serviceAccountName).check('create').allowed()
+      messageExpression: >-
+        'the function runs as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: size(variables.podFields) == 0 || variables.createsPods
+      messageExpression: >-
+        'the function sets podTemplate.' + string(variables.podFields[0]) + ': you need `create` on pods'
+    - reason: Forbidden
+      expression: >-
+        variables.unchecked16.all(it, it[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+      message: "the pipe uses more than 16 Secrets and ConfigMaps: you need `get` on all of them in the namespace"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked0) == 0 || (variables.unchecked0[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked0[0][0]).namespace(request.namespace).name(variables.unchecked0[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked0[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked1) == 0 || (variables.unchecked1[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked1[0][0]).namespace(request.namespace).name(variables.unchecked1[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked1[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked2) == 0 || (variables.unchecked2[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked2[0][0]).namespace(request.namespace).name(variables.unchecked2[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked2[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked3) == 0 || (variables.unchecked3[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked3[0][0]).namespace(request.namespace).name(variables.unchecked3[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked3[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked4) == 0 || (variables.unchecked4[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked4[0][0]).namespace(request.namespace).name(variables.unchecked4[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked4[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked5) == 0 || (variables.unchecked5[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked5[0][0]).namespace(request.namespace).name(variables.unchecked5[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked5[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked6) == 0 || (variables.unchecked6[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked6[0][0]).namespace(request.namespace).name(variables.unchecked6[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked6[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked7) == 0 || (variables.unchecked7[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked7[0][0]).namespace(request.namespace).name(variables.unchecked7[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked7[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked8) == 0 || (variables.unchecked8[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked8[0][0]).namespace(request.namespace).name(variables.unchecked8[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked8[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked9) == 0 || (variables.unchecked9[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked9[0][0]).namespace(request.namespace).name(variables.unchecked9[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked9[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked10) == 0 || (variables.unchecked10[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked10[0][0]).namespace(request.namespace).name(variables.unchecked10[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked10[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked11) == 0 || (variables.unchecked11[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked11[0][0]).namespace(request.namespace).name(variables.unchecked11[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked11[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked12) == 0 || (variables.unchecked12[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked12[0][0]).namespace(request.namespace).name(variables.unchecked12[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked12[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked13) == 0 || (variables.unchecked13[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked13[0][0]).namespace(request.namespace).name(variables.unchecked13[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked13[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked14) == 0 || (variables.unchecked14[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked14[0][0]).namespace(request.namespace).name(variables.unchecked14[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked14[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked15) == 0 || (variables.unchecked15[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked15[0][0]).namespace(request.namespace).name(variables.unchecked15[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked15[0].join('/') + ': you need `get` on it'"
+---
+# Source: anabranch/templates/pool-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-pools
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  policyName: kinesis-anabranch-pools
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "kinesis"
+---
+# Source: anabranch/templates/worker/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-pipes
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+spec:
+  policyName: kinesis-anabranch-pipes
+  validationActions: [Deny]
 ---
 # Source: anabranch/templates/upgrade-crds.yaml
 apiVersion: v1
@@ -1038,9 +1457,9 @@ spec:
         - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
         - {name: AWS_REGION, value: "us-east-1"}
         - name: AWS_ACCESS_KEY_ID
-          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId}}
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId, optional: true}}
         - name: AWS_SECRET_ACCESS_KEY
-          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey}}
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {memory: 128Mi}
@@ -1060,9 +1479,9 @@ spec:
         - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
         - {name: AWS_REGION, value: "us-east-1"}
         - name: AWS_ACCESS_KEY_ID
-          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId}}
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId, optional: true}}
         - name: AWS_SECRET_ACCESS_KEY
-          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey}}
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {memory: 128Mi}

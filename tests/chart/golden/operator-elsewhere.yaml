@@ -23,9 +23,14 @@ spec:
   ingress:
     - ports:
         - {port: kinesis, protocol: TCP}
-    - ports: [{port: admin, protocol: TCP}]
+    - ports:
+        - {port: admin, protocol: TCP}
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     - ports:
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
@@ -61,7 +66,11 @@ spec:
         - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: anabranch-system}}
           podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: operator}}
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     - ports:
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
@@ -120,6 +129,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/gateway/token-key.yaml
 apiVersion: v1
@@ -136,8 +147,8 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
 type: Opaque
-data:
-  key: "bWFkZS11cC1mb3ItYS1zbmFwc2hvdC1tYWRlLXVwLWZvci1hLXNuYXBzaG90"
+stringData:
+  key: "made-up-for-a-snapshot-made-up-for-a-snapshot"
 ---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
@@ -165,6 +176,8 @@ data:
   rebalance-after: "60"
   replace-after: "600"
   network-policies: "true"
+  pod-user: "65532"
+  pod-listen-address: "::"
   encryption-keys-secret: "record-keys"
   internal-tls-secret: "between-pods"
   internal-tls-mode: Strict
@@ -203,6 +216,12 @@ data:
             names:
               - anabranch-gateway-metrics.kinesis.svc
               - anabranch-shard-metrics.kinesis.svc
+          - type: AAAA
+            port: 9567
+            refresh_interval: 5s
+            names:
+              - anabranch-gateway-metrics.kinesis.svc
+              - anabranch-shard-metrics.kinesis.svc
         relabel_configs:
           - {target_label: namespace, replacement: kinesis}
   rules.yml: |
@@ -218,6 +237,13 @@ data:
                    + sum by (namespace, stream) (rate(anabranch_stream_incoming_records_total[1m])) > 0)
           - record: stream:anabranch_iterator_age_seconds:p99
             expr: histogram_quantile(0.99, sum by (namespace, stream, le) (rate(anabranch_stream_iterator_age_seconds_bucket[5m])))
+          # It refers to itself, so that it stays at 0 after the last operator is gone, for as long as the namespace has a gateway.
+          - record: namespace:anabranch_operator_reconciles:increase3m
+            expr: |
+              sum by (namespace) (increase(anabranch_operator_reconciles_total[3m]))
+                or 0 * max by (namespace) (anabranch_operator_is_leader)
+                or 0 * namespace:anabranch_operator_reconciles:increase3m
+                  and on (namespace) last_over_time(anabranch_gateway_subscriptions[4m])
 
       - name: anabranch.alerts
         rules:
@@ -327,6 +353,69 @@ data:
               summary: 'Puts to stream {{ $labels.stream }} fail, because a shard has no leader'
               runbook: docs/runbooks/puts-failing.md
               console: '/console/streams/{{ $labels.stream }}'
+          - alert: AnabranchUnderReplicated
+            expr: max by (namespace, stream) (anabranch_operator_shards_under_replicated) > 0
+            for: 10m
+            labels: {severity: warning}
+            annotations:
+              summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
+              runbook: docs/runbooks/under-replicated.md
+              console: '/console/pods'
+          - alert: AnabranchNoMajority
+            expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0
+            for: 2m
+            labels: {severity: critical}
+            annotations:
+              summary: 'Stream {{ $labels.stream }} has no majority in {{ $value }} of its shards, so puts fail'
+              runbook: docs/runbooks/no-majority.md
+              console: '/console/pods'
+          - alert: AnabranchDataLost
+            expr: max by (namespace, stream) (anabranch_operator_shards_lost) > 0
+            labels: {severity: critical}
+            annotations:
+              summary: 'Stream {{ $labels.stream }} has lost most or all replicas of {{ $value }} of its shards'
+              runbook: docs/runbooks/data-lost.md
+              console: '/console/pods'
+          - alert: AnabranchOperatorDown
+            expr: namespace:anabranch_operator_reconciles:increase3m == 0
+            for: 3m
+            labels: {severity: critical}
+            annotations:
+              summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
+              runbook: docs/runbooks/operator-down.md
+          - alert: AnabranchWorkerDown
+            expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
+            for: 5m
+            labels: {severity: critical}
+            annotations:
+              summary: 'No worker runs the pipes of the namespace {{ $labels.namespace }}'
+              runbook: docs/runbooks/worker-down.md
+              console: '/console/pipes'
+          # A disk grows steadily until the retention period is over, so the trend counts only in its last 30 %. The clamp is the reserve.
+          - alert: AnabranchDiskFilling
+            expr: |
+              max by (namespace, pod, instance) (
+                (predict_linear(anabranch_store_free_bytes[1h], 4 * 3600)
+                  < bool clamp(0.05 * (anabranch_store_free_bytes + anabranch_store_disk_bytes), 2 ^ 28, 2 ^ 30))
+                * (anabranch_store_free_bytes / (anabranch_store_free_bytes + anabranch_store_disk_bytes) < bool 0.3)
+              ) > 0
+            for: 10m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
+              runbook: docs/runbooks/disk-filling.md
+          # Automatic renewal usually begins when a third of the lifetime is left.
+          - alert: AnabranchCertificateExpiring
+            expr: |
+              min by (namespace, certificate) (
+                anabranch_certificate_expiry_timestamp_seconds - time()
+                  < (anabranch_certificate_expiry_timestamp_seconds - anabranch_certificate_start_timestamp_seconds) / 6
+              ) < 14 * 86400
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The {{ $labels.certificate }} certificate {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
+              runbook: docs/runbooks/certificate-expiring.md
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -371,6 +460,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch]
+  # The keys that the first gateway generates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [anabranch-token-key]
+    verbs: [patch]
 ---
 # Source: anabranch/templates/operator/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -429,7 +523,7 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch]
-  # Nodes and zones of shard pods, lost pods, and pods of functions that crash.
+  # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, delete]
@@ -484,6 +578,36 @@ rules:
     resourceNames: ["between-pods"]
     verbs: [get]
 ---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    helm.sh/resource-policy: keep
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams]
+    verbs: [list, patch]
+  # Whether the namespace, the release or the operator is being deleted.
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: ["kinesis"]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-installation]
+    verbs: [get]
+---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -498,6 +622,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -599,6 +725,31 @@ subjects:
     name: anabranch-operator
     namespace: anabranch-system
 ---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    helm.sh/resource-policy: keep
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-removal
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: anabranch-system
+---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -613,6 +764,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -748,10 +901,10 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: gateway
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
     spec:
       serviceAccountName: anabranch-gateway
       terminationGracePeriodSeconds: 30
@@ -788,8 +941,8 @@ spec:
           command: [anabranch]
           args:
             - gateway
-            - --listen=0.0.0.0:4567
-            - --admin-listen=0.0.0.0:9567
+            - --listen=[::]:4567
+            - --admin-listen=[::]:9567
             - --namespace=kinesis
             - --account-id=111122223333
             - --region=eu-west-1
@@ -797,6 +950,7 @@ spec:
             - --state-dir=/var/run/anabranch
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
             - {name: ANABRANCH_ENCRYPTION_KEYS, value: /etc/anabranch/keys/encryption-keys.yaml}
@@ -880,7 +1034,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 60653fa3be1483c144e05e38fb7aa05b78424e007e5521e3ef4cbb761bbb7537
+        checksum/config: 93c38967a7e09d5045156e6708ce69af641df5893178f41482e0746db849d2b5
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:
@@ -971,6 +1125,8 @@ spec:
 # kubectl label secret -n kinesis my-key anabranch.dev/credentials=true
 #
 # To run pipes, set worker.credentialsSecretName to the name of that Secret.
+#
+# WARNING: Whoever may create a Pipe can read every Secret and stream of the namespace. Set worker.admissionPolicy to true.
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #

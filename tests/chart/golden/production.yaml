@@ -29,13 +29,29 @@ spec:
         - namespaceSelector:
             matchLabels:
               kinesis: "yes"
-    - ports: [{port: admin, protocol: TCP}]
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: test
+        - podSelector: {matchLabels: {app.kubernetes.io/name: anabranch, app.kubernetes.io/component: function}}
+    - ports:
+        - {port: admin, protocol: TCP}
       from:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: monitoring
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     - ports:
         - {port: 6443, protocol: TCP}
     - ports: [{port: 4569, protocol: TCP}]
@@ -65,17 +81,24 @@ spec:
       app.kubernetes.io/component: operator
   policyTypes: [Ingress, Egress]
   ingress:
-    - ports: [{port: admin, protocol: TCP}]
+    - ports:
+        - {port: admin, protocol: TCP}
       from:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: monitoring
   egress:
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     - ports:
         - {port: 6443, protocol: TCP}
-    # Prometheus at prometheus.url.
-    - ports: [{port: 10902, protocol: TCP}]
+    # Prometheus at prometheus.url. Most network plugins see the port of the pod, not that of its Service.
+    - ports:
+        - {port: 10902, protocol: TCP}
+        - {port: 9090, protocol: TCP}
     # State and load of shard pods.
     - ports: [{port: 4569, protocol: TCP}, {port: 9567, protocol: TCP}]
       to:
@@ -105,7 +128,8 @@ spec:
   # Egress is not limited, because the targets of pipes can be anywhere.
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: admin, protocol: TCP}]
+    - ports:
+        - {port: admin, protocol: TCP}
       from:
         - namespaceSelector:
             matchLabels:
@@ -190,8 +214,10 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
     team: platform
+  # Kept for the operator's last requests: see removal-rbac.yaml.
   annotations:
     example.com/role: anabranch
+    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: v1
@@ -210,6 +236,7 @@ metadata:
     team: platform
   annotations:
     example.com/role: anabranch
+    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/worker/rbac.yaml
 apiVersion: v1
@@ -245,8 +272,8 @@ metadata:
     app.kubernetes.io/component: gateway
     team: platform
 type: Opaque
-data:
-  key: "bWFkZS11cC1mb3ItYS1zbmFwc2hvdC1tYWRlLXVwLWZvci1hLXNuYXBzaG90"
+stringData:
+  key: "made-up-for-a-snapshot-made-up-for-a-snapshot"
 ---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
@@ -265,6 +292,54 @@ metadata:
     team: platform
 data:
   operator-namespace: kinesis
+---
+# Source: anabranch/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-view
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: users
+    team: platform
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    verbs: [get, list, watch]
+---
+# Source: anabranch/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-edit
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: users
+    team: platform
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  # Only the operator writes shards and statuses.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/scale, shardpools/scale]
+    verbs: [get, update, patch]
+  # These roles can read the Secrets with access keys anyway.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/records]
+    verbs: [get, create]
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -310,6 +385,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch]
+  # The keys that the first gateway generates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [anabranch-token-key]
+    verbs: [patch]
 ---
 # Source: anabranch/templates/operator/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -369,7 +449,7 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch]
-  # Nodes and zones of shard pods, lost pods, and pods of functions that crash.
+  # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, delete]
@@ -404,6 +484,40 @@ rules:
     resources: [leases]
     verbs: [get, create, patch, update]
 ---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+    team: platform
+  annotations:
+    helm.sh/resource-policy: keep
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams]
+    verbs: [list, patch]
+  # Whether the namespace, the release or the operator is being deleted.
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: ["kinesis"]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-installation]
+    verbs: [get]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list]
+---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -419,6 +533,8 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
     team: platform
+  annotations:
+    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -454,6 +570,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
+  # Its own access key.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["pipes"]
+    verbs: [list, watch]
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -527,6 +648,32 @@ subjects:
     name: anabranch-operator
     namespace: kinesis
 ---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+    team: platform
+  annotations:
+    helm.sh/resource-policy: keep
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-removal
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -542,6 +689,8 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
     team: platform
+  annotations:
+    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -642,10 +791,10 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: gateway
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
         team: platform
       annotations:
         example.com/mesh: "off"
@@ -688,19 +837,20 @@ spec:
           command: [anabranch]
           args:
             - gateway
-            - --listen=0.0.0.0:4567
-            - --admin-listen=0.0.0.0:9567
+            - --listen=[::]:4567
+            - --admin-listen=[::]:9567
             - --namespace=kinesis
             - --account-id=123456789012
             - --region=eu-central-1
             - --token-key-file=/etc/anabranch/token/key
             - --state-dir=/var/run/anabranch
-            - --tls-listen=0.0.0.0:4568
+            - --tls-listen=[::]:4568
             - --tls-cert=/etc/anabranch/tls/tls.crt
             - --tls-key=/etc/anabranch/tls/tls.key
             - --max-connections=4096
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: ANABRANCH_ENCRYPTION_KEYS, value: /etc/anabranch/keys/encryption-keys.yaml}
@@ -785,10 +935,10 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: operator
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
         team: platform
     spec:
       serviceAccountName: anabranch-operator
@@ -811,7 +961,7 @@ spec:
           command: [anabranch-operator]
           args:
             - --namespace=kinesis
-            - --admin-listen=0.0.0.0:9567
+            - --admin-listen=[::]:9567
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -826,7 +976,11 @@ spec:
             - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
             - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "between-pods"}
             - {name: ANABRANCH_LOG_FORMAT, value: "json"}
+            - {name: ANABRANCH_MONITORING_PEERS, value: "[{\"namespaceSelector\":{\"matchLabels\":{\"kubernetes.io/metadata.name\":\"monitoring\"}}}]"}
             - {name: ANABRANCH_NETWORK_POLICIES, value: "true"}
+            - {name: ANABRANCH_POD_LABELS, value: "{\"team\":\"platform\"}"}
+            - {name: ANABRANCH_POD_LISTEN_ADDRESS, value: "::"}
+            - {name: ANABRANCH_POD_USER, value: "65532"}
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "eu-central-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
@@ -901,13 +1055,13 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: worker
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
         team: platform
     spec:
-      serviceAccountName: anabranch-worker
+      serviceAccountName: "anabranch-worker"
       terminationGracePeriodSeconds: 30
       imagePullSecrets:
         - name: registry
@@ -927,7 +1081,7 @@ spec:
             - worker
             - --namespace=kinesis
             - --pod-name=$(POD_NAME)
-            - --admin-listen=0.0.0.0:9567
+            - --admin-listen=[::]:9567
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -935,9 +1089,10 @@ spec:
             - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:8080"}
             - {name: AWS_REGION, value: "eu-central-1"}
             - name: AWS_ACCESS_KEY_ID
-              valueFrom: {secretKeyRef: {name: pipes, key: accessKeyId}}
+              valueFrom: {secretKeyRef: {name: pipes, key: accessKeyId, optional: false}}
             - name: AWS_SECRET_ACCESS_KEY
-              valueFrom: {secretKeyRef: {name: pipes, key: secretAccessKey}}
+              valueFrom: {secretKeyRef: {name: pipes, key: secretAccessKey, optional: false}}
+            - {name: ANABRANCH_CREDENTIALS_SECRET, value: "pipes"}
           ports:
             - {name: admin, containerPort: 9567}
           startupProbe:
@@ -1038,7 +1193,7 @@ spec:
 #
 # Pods accept TLS and plain text from each other, because internalTls.mode is Permissive. After all shard pods have been replaced, upgrade with internalTls.mode Strict:
 #
-# kubectl rollout status -n kinesis statefulset --selector app.kubernetes.io/component=shard
+# kubectl wait -n kinesis shardpools --all --for=condition=Progressing=False --timeout=30m
 #
 ---
 # Source: anabranch/templates/podmonitor.yaml
@@ -1099,6 +1254,13 @@ spec:
                  + sum by (namespace, stream) (rate(anabranch_stream_incoming_records_total[1m])) > 0)
         - record: stream:anabranch_iterator_age_seconds:p99
           expr: histogram_quantile(0.99, sum by (namespace, stream, le) (rate(anabranch_stream_iterator_age_seconds_bucket[5m])))
+        # It refers to itself, so that it stays at 0 after the last operator is gone, for as long as the namespace has a gateway.
+        - record: namespace:anabranch_operator_reconciles:increase3m
+          expr: |
+            sum by (namespace) (increase(anabranch_operator_reconciles_total[3m]))
+              or 0 * max by (namespace) (anabranch_operator_is_leader)
+              or 0 * namespace:anabranch_operator_reconciles:increase3m
+                and on (namespace) last_over_time(anabranch_gateway_subscriptions[4m])
 
     - name: anabranch.alerts
       rules:
@@ -1208,6 +1370,69 @@ spec:
             summary: 'Puts to stream {{ $labels.stream }} fail, because a shard has no leader'
             runbook: docs/runbooks/puts-failing.md
             console: '/console/streams/{{ $labels.stream }}'
+        - alert: AnabranchUnderReplicated
+          expr: max by (namespace, stream) (anabranch_operator_shards_under_replicated) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
+            runbook: docs/runbooks/under-replicated.md
+            console: '/console/pods'
+        - alert: AnabranchNoMajority
+          expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: 'Stream {{ $labels.stream }} has no majority in {{ $value }} of its shards, so puts fail'
+            runbook: docs/runbooks/no-majority.md
+            console: '/console/pods'
+        - alert: AnabranchDataLost
+          expr: max by (namespace, stream) (anabranch_operator_shards_lost) > 0
+          labels: {severity: critical}
+          annotations:
+            summary: 'Stream {{ $labels.stream }} has lost most or all replicas of {{ $value }} of its shards'
+            runbook: docs/runbooks/data-lost.md
+            console: '/console/pods'
+        - alert: AnabranchOperatorDown
+          expr: namespace:anabranch_operator_reconciles:increase3m == 0
+          for: 3m
+          labels: {severity: critical}
+          annotations:
+            summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
+            runbook: docs/runbooks/operator-down.md
+        - alert: AnabranchWorkerDown
+          expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: 'No worker runs the pipes of the namespace {{ $labels.namespace }}'
+            runbook: docs/runbooks/worker-down.md
+            console: '/console/pipes'
+        # A disk grows steadily until the retention period is over, so the trend counts only in its last 30 %. The clamp is the reserve.
+        - alert: AnabranchDiskFilling
+          expr: |
+            max by (namespace, pod, instance) (
+              (predict_linear(anabranch_store_free_bytes[1h], 4 * 3600)
+                < bool clamp(0.05 * (anabranch_store_free_bytes + anabranch_store_disk_bytes), 2 ^ 28, 2 ^ 30))
+              * (anabranch_store_free_bytes / (anabranch_store_free_bytes + anabranch_store_disk_bytes) < bool 0.3)
+            ) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
+            runbook: docs/runbooks/disk-filling.md
+        # Automatic renewal usually begins when a third of the lifetime is left.
+        - alert: AnabranchCertificateExpiring
+          expr: |
+            min by (namespace, certificate) (
+              anabranch_certificate_expiry_timestamp_seconds - time()
+                < (anabranch_certificate_expiry_timestamp_seconds - anabranch_certificate_start_timestamp_seconds) / 6
+            ) < 14 * 86400
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The {{ $labels.certificate }} certificate {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
+            runbook: docs/runbooks/certificate-expiring.md
 ---
 # Source: anabranch/templates/pool.yaml
 apiVersion: anabranch.dev/v1alpha1
@@ -1244,6 +1469,290 @@ spec:
   - effect: NoSchedule
     key: disks
     operator: Exists
+---
+# Source: anabranch/templates/pool-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-pools
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+    team: platform
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [shardpools]
+        operations: [DELETE]
+  matchConditions:
+    # It deletes the pool of a stream that has just been deleted.
+    - name: not-the-garbage-collector
+      expression: >-
+        !(request.userInfo.username in
+        ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:kube-controller-manager'])
+  validations:
+    - expression: >-
+        oldObject.?status.?streams.orValue(0) == 0
+        || oldObject.metadata.?annotations[?'anabranch.dev/allow-deletion'].orValue('') == 'true'
+        || namespaceObject.status.phase == 'Terminating'
+      reason: Forbidden
+      message: >-
+        streams use this ShardPool, and its pods would stop: delete the DataStreams first, or annotate the pool with
+        anabranch.dev/allow-deletion=true
+---
+# Source: anabranch/templates/worker/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-pipes
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+    team: platform
+spec:
+  failurePolicy: Fail
+  # With all defaults, so that the stored object does not differ.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: "kinesis"}
+    objectSelector: {}
+    resourceRules:
+      - {apiGroups: [anabranch.dev], apiVersions: ["*"], resources: [pipes], operations: [CREATE, UPDATE], scope: Namespaced}
+  matchConditions:
+    - name: changes-more-than-metadata-and-paused
+      expression: >-
+        oldObject == null
+        || dyn(oldObject.spec).exists(field, !(field in dyn(object.spec)))
+        || dyn(object.spec).exists(field, field != 'paused'
+        && !(field in dyn(oldObject.spec) && dyn(object.spec)[field] == dyn(oldObject.spec)[field]))
+  variables:
+    - name: spec
+      expression: dyn(object.spec)
+    - name: target
+      expression: variables.spec.to.map(kind, variables.spec.to[kind])[0]
+    - name: code
+      expression: >-
+        'function' in variables.spec.to ? variables.target : has(variables.spec.transform) ? variables.spec.transform : dyn({})
+    - name: pod
+      expression: variables.code.?podTemplate.orValue({})
+    - name: env
+      expression: variables.code.?env.orValue([])
+    - name: envFrom
+      expression: variables.code.?envFrom.orValue([])
+    - name: volumes
+      expression: variables.pod.?volumes.orValue([])
+    - name: secrets
+      expression: >-
+        [variables.target.?credentials, variables.target.?staging.credentials, variables.target.?password.name, variables.target.?accessKey.name]
+        .map(it, string(it.orValue('')))
+        + variables.env.map(it, string(it.?valueFrom.secretKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?secretRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?secret.secretName.orValue('')))
+        + variables.pod.?imagePullSecrets.orValue([]).map(it, string(it.name))
+    - name: configMaps
+      expression: >-
+        variables.env.map(it, string(it.?valueFrom.configMapKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?configMapRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+    # The Secrets include the access keys, so this permission gives all streams too.
+    - name: readsAllSecrets
+      expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    - name: readsAllConfigMaps
+      expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
+    - name: createsPods
+      expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+    # Fields that are added later need the permission too.
+    - name: podFields
+      expression: >-
+        variables.pod.filter(field,
+        !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
+    # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
+    # and have no authorizer.
+    - name: unchecked0
+      expression: >-
+        variables.secrets.filter(name, name != '').map(name, ['secrets', string(name)])
+        + variables.configMaps.filter(name, name != '').map(name, ['configmaps', string(name)])
+    - {name: unchecked1, expression: "variables.unchecked0.filter(it, it != variables.unchecked0[0])"}
+    - {name: unchecked2, expression: "variables.unchecked1.filter(it, it != variables.unchecked1[0])"}
+    - {name: unchecked3, expression: "variables.unchecked2.filter(it, it != variables.unchecked2[0])"}
+    - {name: unchecked4, expression: "variables.unchecked3.filter(it, it != variables.unchecked3[0])"}
+    - {name: unchecked5, expression: "variables.unchecked4.filter(it, it != variables.unchecked4[0])"}
+    - {name: unchecked6, expression: "variables.unchecked5.filter(it, it != variables.unchecked5[0])"}
+    - {name: unchecked7, expression: "variables.unchecked6.filter(it, it != variables.unchecked6[0])"}
+    - {name: unchecked8, expression: "variables.unchecked7.filter(it, it != variables.unchecked7[0])"}
+    - {name: unchecked9, expression: "variables.unchecked8.filter(it, it != variables.unchecked8[0])"}
+    - {name: unchecked10, expression: "variables.unchecked9.filter(it, it != variables.unchecked9[0])"}
+    - {name: unchecked11, expression: "variables.unchecked10.filter(it, it != variables.unchecked10[0])"}
+    - {name: unchecked12, expression: "variables.unchecked11.filter(it, it != variables.unchecked11[0])"}
+    - {name: unchecked13, expression: "variables.unchecked12.filter(it, it != variables.unchecked12[0])"}
+    - {name: unchecked14, expression: "variables.unchecked13.filter(it, it != variables.unchecked13[0])"}
+    - {name: unchecked15, expression: "variables.unchecked14.filter(it, it != variables.unchecked14[0])"}
+    - {name: unchecked16, expression: "variables.unchecked15.filter(it, it != variables.unchecked15[0])"}
+  validations:
+    - reason: Forbidden
+      expression: variables.readsAllSecrets || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.stream).check('get').allowed()
+      messageExpression: >-
+        'the pipe reads the stream ' + string(variables.spec.stream) + ': you need `get` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.to.stream) || has(variables.target.endpoint) || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.target.name).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.onFailure) || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.onFailure.stream).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.spec.onFailure.stream) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.pod.serviceAccountName) || variables.createsPods
+        || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(request.namespace).name(variables.pod.serviceAccountName).check('create').allowed()
+      messageExpression: >-
+        'the function runs as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: size(variables.podFields) == 0 || variables.createsPods
+      messageExpression: >-
+        'the function sets podTemplate.' + string(variables.podFields[0]) + ': you need `create` on pods'
+    - reason: Forbidden
+      expression: >-
+        variables.unchecked16.all(it, it[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+      message: "the pipe uses more than 16 Secrets and ConfigMaps: you need `get` on all of them in the namespace"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked0) == 0 || (variables.unchecked0[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked0[0][0]).namespace(request.namespace).name(variables.unchecked0[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked0[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked1) == 0 || (variables.unchecked1[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked1[0][0]).namespace(request.namespace).name(variables.unchecked1[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked1[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked2) == 0 || (variables.unchecked2[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked2[0][0]).namespace(request.namespace).name(variables.unchecked2[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked2[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked3) == 0 || (variables.unchecked3[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked3[0][0]).namespace(request.namespace).name(variables.unchecked3[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked3[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked4) == 0 || (variables.unchecked4[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked4[0][0]).namespace(request.namespace).name(variables.unchecked4[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked4[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked5) == 0 || (variables.unchecked5[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked5[0][0]).namespace(request.namespace).name(variables.unchecked5[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked5[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked6) == 0 || (variables.unchecked6[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked6[0][0]).namespace(request.namespace).name(variables.unchecked6[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked6[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked7) == 0 || (variables.unchecked7[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked7[0][0]).namespace(request.namespace).name(variables.unchecked7[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked7[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked8) == 0 || (variables.unchecked8[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked8[0][0]).namespace(request.namespace).name(variables.unchecked8[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked8[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked9) == 0 || (variables.unchecked9[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked9[0][0]).namespace(request.namespace).name(variables.unchecked9[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked9[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked10) == 0 || (variables.unchecked10[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked10[0][0]).namespace(request.namespace).name(variables.unchecked10[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked10[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked11) == 0 || (variables.unchecked11[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked11[0][0]).namespace(request.namespace).name(variables.unchecked11[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked11[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked12) == 0 || (variables.unchecked12[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked12[0][0]).namespace(request.namespace).name(variables.unchecked12[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked12[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked13) == 0 || (variables.unchecked13[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked13[0][0]).namespace(request.namespace).name(variables.unchecked13[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked13[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked14) == 0 || (variables.unchecked14[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked14[0][0]).namespace(request.namespace).name(variables.unchecked14[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked14[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked15) == 0 || (variables.unchecked15[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked15[0][0]).namespace(request.namespace).name(variables.unchecked15[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked15[0].join('/') + ': you need `get` on it'"
+---
+# Source: anabranch/templates/pool-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-pools
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+    team: platform
+spec:
+  policyName: kinesis-anabranch-pools
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "kinesis"
+---
+# Source: anabranch/templates/worker/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-pipes
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+    team: platform
+spec:
+  policyName: kinesis-anabranch-pipes
+  validationActions: [Deny]
 ---
 # Source: anabranch/templates/upgrade-crds.yaml
 apiVersion: v1

@@ -1,6 +1,7 @@
 """Run a command against a fresh server: `python -m harness.serve [--limits] [--tls CERT KEY] -- COMMAND...`
 
 The command finds the endpoint in ANABRANCH_ENDPOINT and AWS_ENDPOINT_URL, with credentials and a region that any SDK accepts.
+With `--web-identity` it has no access key, but a role and a token, as in a pod.
 The server's log is shown when the command fails or the server dies.
 """
 
@@ -10,6 +11,7 @@ import os
 import subprocess
 import sys
 
+from harness import web_identity
 from harness.server import ACCOUNT_ID, REGION, Server
 
 
@@ -18,8 +20,13 @@ def main() -> int:
     split = arguments.index("--")
     options, command = arguments[:split], arguments[split + 1 :]
     limits = "--limits" in options
-    extra = [option for option in options if option != "--limits"]
+    extra = [option for option in options if option not in ("--limits", "--web-identity")]
     server = Server(*extra, limits=limits)
+    token_file = server.scratch / "token"
+    if "--web-identity" in options:
+        issuer = web_identity.Issuer(server.scratch / "issuer.key")
+        web_identity.trust(server, issuer)
+        token_file.write_text(issuer.token())
     try:
         server.start()
         env = {
@@ -36,6 +43,9 @@ def main() -> int:
             "AWS_CONFIG_FILE": "/dev/null",
             "AWS_SHARED_CREDENTIALS_FILE": "/dev/null",
         }
+        if token_file.exists():
+            env = {name: value for name, value in env.items() if not name.startswith("AWS_")}
+            env |= web_identity.pod_environment(server.endpoint, token_file)
         status = subprocess.run(command, env=env, check=False).returncode
         died = not server.running()
         if status != 0 or died:

@@ -20,6 +20,10 @@ openssl x509 -req -in "$scratch/server.csr" -CA "$ANABRANCH_CA" -CAkey "$scratch
   -extfile <(echo "subjectAltName=DNS:localhost,IP:127.0.0.1") -out "$scratch/server.pem" 2>/dev/null
 
 export ANABRANCH_TLS_ENDPOINT=https://localhost:$tls
+if [[ $# = 0 || $* = *WebIdentityTest* ]]; then
+  "$setup/with-server.sh" --web-identity -- mvn --quiet --batch-mode --no-transfer-progress test -Dtest=WebIdentityTest
+fi
+[[ $* != -Dtest=WebIdentityTest ]] || exit 0
 "$setup/with-server.sh" --manifests "$PWD/streams.yaml" \
   --tls-listen "127.0.0.1:$tls" --tls-cert "$scratch/server.pem" --tls-key "$scratch/server.key" -- \
   mvn --quiet --batch-mode --no-transfer-progress test "$@"

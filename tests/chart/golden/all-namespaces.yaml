@@ -886,7 +886,7 @@ spec:
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #
-# Gateways, shard pods and the operator connect to each other without TLS. For production, set internalTls.secretName.
+# Gateways, shard pods and the operator connect to each other without TLS. For production, set internalTls.managed to true.
 #
 # Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
 #

@@ -558,7 +558,7 @@ rules:
     verbs: [get, create, patch, update]
 ---
 # Source: anabranch/templates/operator/rbac.yaml
-# The certificate for TLS between pods. An operator in this namespace would mount it.
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1000,7 +1000,10 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 128Mi}
         - name: token
           secret: {secretName: anabranch-token-key, defaultMode: 0440}
-        - {name: internal-tls, secret: {secretName: "between-pods", defaultMode: 0440}}
+        - name: internal-tls
+          secret:
+            secretName: "between-pods"
+            defaultMode: 0440
         - name: keys
           secret: {secretName: record-keys, defaultMode: 0440}
 ---

@@ -906,7 +906,10 @@ spec:
           secret: {secretName: anabranch-token-key, defaultMode: 0440}
         - name: tls
           secret: {secretName: kinesis-certificate, defaultMode: 0440}
-        - {name: internal-tls, secret: {secretName: "between-pods", defaultMode: 0440}}
+        - name: internal-tls
+          secret:
+            secretName: "between-pods"
+            defaultMode: 0440
         - name: keys
           secret: {secretName: record-keys, defaultMode: 0440}
 ---
@@ -1028,7 +1031,10 @@ spec:
 
         - {name: prometheus-token, secret: {secretName: "prometheus-token"}}
         - {name: prometheus-ca, secret: {secretName: "prometheus-ca"}}
-        - {name: internal-tls, secret: {secretName: "between-pods", defaultMode: 0440}}
+        - name: internal-tls
+          secret:
+            secretName: "between-pods"
+            defaultMode: 0440
 ---
 # Source: anabranch/templates/worker/deployment.yaml
 apiVersion: apps/v1

@@ -278,6 +278,25 @@ metadata:
     app.kubernetes.io/component: gateway
 type: Opaque
 ---
+# Source: anabranch/templates/internal-tls.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+  annotations:
+    # Shard pods mount it, and they outlive the release.
+    helm.sh/resource-policy: keep
+type: Opaque
+---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -481,6 +500,27 @@ rules:
     resources: [leases]
     verbs: [get, create, patch, update]
 ---
+# Source: anabranch/templates/operator/rbac.yaml
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-internal-tls"]
+    verbs: [get, update]
+---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -634,6 +674,29 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: anabranch-operator-leader
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-certificate
 subjects:
   - kind: ServiceAccount
     name: anabranch-operator
@@ -824,7 +887,7 @@ spec:
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
-            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Strict}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
             - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
           ports:
             - {name: console, containerPort: 9568}
@@ -872,7 +935,15 @@ spec:
           secret: {secretName: anabranch-token-key, defaultMode: 0440}
         - name: tls
           secret: {secretName: anabranch-tls, defaultMode: 0440}
-        - {name: internal-tls, secret: {secretName: "between-pods", defaultMode: 0440}}
+        - name: internal-tls
+          secret:
+            secretName: "anabranch-internal-tls"
+            defaultMode: 0440
+            items:
+              - {key: ca.crt, path: ca.crt}
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: mode, path: mode}
 ---
 # Source: anabranch/templates/operator/deployment.yaml
 apiVersion: apps/v1
@@ -927,9 +998,10 @@ spec:
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
             - {name: ANABRANCH_FUNCTION_RESOURCES, value: "{\"limits\":{\"memory\":\"512Mi\"},\"requests\":{\"cpu\":\"100m\",\"memory\":\"128Mi\"}}"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
-            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Strict"}
+            - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
             - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
-            - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "between-pods"}
+            - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "anabranch-internal-tls"}
             - {name: ANABRANCH_LOG_FORMAT, value: "json"}
             - {name: ANABRANCH_MONITORING_PEERS, value: "[{\"namespaceSelector\":{\"matchLabels\":{\"kubernetes.io/metadata.name\":\"monitoring\"}}}]"}
             - {name: ANABRANCH_NETWORK_POLICIES, value: "true"}
@@ -941,7 +1013,7 @@ spec:
             - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.1.0"}
             - {name: ANABRANCH_SHARD_RESOURCES, value: "{\"limits\":{\"memory\":\"2Gi\"},\"requests\":{\"cpu\":1,\"memory\":\"2Gi\"}}"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
-            - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
+            - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
           ports:
             - {name: admin, containerPort: 9567}
@@ -971,9 +1043,9 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
-            - {name: internal-tls, mountPath: /etc/anabranch/internal-tls, readOnly: true}
+            - {name: certificates, mountPath: /run/anabranch}
       volumes:
-        - {name: internal-tls, secret: {secretName: "between-pods", defaultMode: 0440}}
+        - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 ---
 # Source: anabranch/templates/worker/deployment.yaml
 apiVersion: apps/v1

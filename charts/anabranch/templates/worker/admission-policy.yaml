@@ -71,11 +71,12 @@ spec:
       expression: >-
         variables.pod.filter(field,
         !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
-    # Pairs of a resource and a name. Each further list lacks the first pair of the one before.
+    # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
+    # and have no authorizer.
     - name: unchecked0
       expression: >-
-        variables.secrets.filter(name, name != '' && !variables.readsAllSecrets).map(name, ['secrets', string(name)])
-        + variables.configMaps.filter(name, name != '' && !variables.readsAllConfigMaps).map(name, ['configmaps', string(name)])
+        variables.secrets.filter(name, name != '').map(name, ['secrets', string(name)])
+        + variables.configMaps.filter(name, name != '').map(name, ['configmaps', string(name)])
     {{- range until $objectsMax }}
     - {name: unchecked{{ add1 . }}, expression: "variables.unchecked{{ . }}.filter(it, it != variables.unchecked{{ . }}[0])"}
     {{- end }}
@@ -107,12 +108,15 @@ spec:
       messageExpression: >-
         'the function sets podTemplate.' + string(variables.podFields[0]) + ': you need `create` on pods'
     - reason: Forbidden
-      expression: size(variables.unchecked{{ $objectsMax }}) == 0
+      expression: >-
+        variables.unchecked{{ $objectsMax }}.all(it, it[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
       message: "the pipe uses more than {{ $objectsMax }} Secrets and ConfigMaps: you need `get` on all of them in the namespace"
     {{- range until $objectsMax }}
     {{- $first := printf "variables.unchecked%d[0]" . }}
     - reason: Forbidden
-      expression: size(variables.unchecked{{ . }}) == 0 || {{ $core }}.resource({{ $first }}[0]).{{ $here }}.name({{ $first }}[1]).check('get').allowed()
+      expression: >-
+        size(variables.unchecked{{ . }}) == 0 || ({{ $first }}[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || {{ $core }}.resource({{ $first }}[0]).{{ $here }}.name({{ $first }}[1]).check('get').allowed()
       messageExpression: "'the pipe uses ' + {{ $first }}.join('/') + ': you need `get` on it'"
     {{- end }}
 ---

@@ -1,0 +1,188 @@
+"""A real API server admits a Pipe only if its author may use everything that it names."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+
+import pytest
+import yaml
+from places import CHART, KUBERNETES
+
+from cluster.kubectl import KubectlError
+
+NAMESPACE = "pipe-authors"
+URL = "http://collector"
+PIPES = {"apiGroups": ["anabranch.dev"], "resources": ["pipes"], "verbs": ["get", "create", "patch", "delete"]}
+
+
+def rule(verb: str, resource: str, *names: str) -> dict:
+    group = "anabranch.dev" if resource.startswith("datastreams") else ""
+    return {"apiGroups": [group], "resources": [resource], "verbs": [verb], "resourceNames": list(names)}
+
+
+MANY = [f"mine-{number}" for number in range(17)]
+READER = [rule("get", "datastreams/records", "mine")]
+USERS = {
+    "nobody": [],
+    "author": [
+        *READER,
+        rule("create", "datastreams/records", "mine"),
+        rule("get", "secrets", "mine", *MANY),
+        rule("get", "configmaps", "mine"),
+        rule("create", "serviceaccounts/token", "mine"),
+    ],
+    "reader": READER,
+    "editor": [rule("get", "secrets"), rule("get", "configmaps"), rule("create", "pods")],
+}
+
+
+def render(*arguments: str) -> list[dict]:
+    command = [os.environ["HELM"], "template", "anabranch", CHART, f"--namespace={NAMESPACE}", f"--kube-version={KUBERNETES}"]
+    text = subprocess.run([*command, *arguments], capture_output=True, text=True, check=True).stdout
+    return [it for it in yaml.safe_load_all(text) if it and it["metadata"]["name"].endswith("-pipes")]
+
+
+def pipe(spec: dict, name: str = "pipe") -> str:
+    whole = {"stream": "mine", "to": {"http": {"url": URL}}, **spec}
+    return json.dumps({"apiVersion": "anabranch.dev/v1alpha1", "kind": "Pipe", "metadata": {"name": name}, "spec": whole})
+
+
+@pytest.fixture(scope="module")
+def denial(kubectl):
+    """Runs kubectl as a user, and returns why the policy has denied it. The Pipe `stored` is older than the policy."""
+
+    def denial(user: str, *arguments: str, stdin: str | None = None) -> str:
+        try:
+            kubectl(*arguments, f"--namespace={NAMESPACE}", f"--as={user}", "--dry-run=server", stdin=stdin)
+        except KubectlError as error:
+            assert "denied request: the " in str(error), error
+            return str(error).partition("denied request: ")[2]
+        return ""
+
+    kubectl("create", "namespace", NAMESPACE)
+    for user, rules in USERS.items():
+        role = {
+            "apiVersion": "rbac.authorization.k8s.io/v1",
+            "kind": "Role",
+            "metadata": {"name": user},
+            "rules": [PIPES, *rules],
+        }
+        kubectl.apply(json.dumps(role), f"--namespace={NAMESPACE}")
+        kubectl("create", "rolebinding", user, f"--role={user}", f"--user={user}", f"--namespace={NAMESPACE}")
+    stored = {"to": {"http": {"url": URL, "accessKey": {"name": "theirs", "key": "key"}}}, "onFailure": {"stream": "mine"}}
+    kubectl.apply(pipe(stored, "stored"), f"--namespace={NAMESPACE}")
+    policy = yaml.safe_dump_all(render())
+    kubectl.apply(policy)
+    kubectl.until("the policy applies", lambda: denial("nobody", "create", "--filename=-", stdin=pipe({})))
+    yield denial
+    kubectl("delete", "--filename=-", stdin=policy)
+
+
+def uses(name: str) -> dict[str, dict]:
+    """Every way in which a Pipe can use an object with this name."""
+    key = {"name": name, "key": "key"}
+    bucket, database = {"bucket": "bucket", "credentials": name}, {"url": "postgresql://database", "table": "table"}
+    targets = {
+        "http": {"http": {"url": URL, "accessKey": key}},
+        "stream": {"stream": {"name": name}},
+        "remote stream": {"stream": {"name": "any", "endpoint": URL, "credentials": name}},
+        "s3": {"s3": bucket},
+        "postgresql": {"postgresql": {**database, "password": key}},
+        "opensearch": {"opensearch": {"url": URL, "index": "index", "password": key}},
+        "iceberg": {"iceberg": {"catalog": URL, "table": "web.clicks", "credentials": name}},
+        "redshift": {"redshift": {**database, "password": key, "staging": {"bucket": "bucket"}}},
+        "staging": {"redshift": {**database, "staging": bucket}},
+    }
+    functions = {
+        "env": {"env": [{"name": "A", "value": "a"}, {"name": "B", "valueFrom": {"secretKeyRef": key}}]},
+        "env of a ConfigMap": {"env": [{"name": "A", "valueFrom": {"configMapKeyRef": key}}]},
+        "envFrom": {"envFrom": [{"secretRef": {"name": name}}]},
+        "envFrom a ConfigMap": {"envFrom": [{"configMapRef": {"name": name}}]},
+        "volume": {"podTemplate": {"volumes": [{"name": "a", "emptyDir": {}}, {"name": "b", "secret": {"secretName": name}}]}},
+        "volume of a ConfigMap": {"podTemplate": {"volumes": [{"name": "a", "configMap": {"name": name}}]}},
+        "pull Secret": {"podTemplate": {"imagePullSecrets": [{"name": name}]}},
+        "ServiceAccount": {"podTemplate": {"serviceAccountName": name, "nodeSelector": {"gpu": "yes"}}},
+    }
+    return {
+        "source": {"stream": name},
+        "dead letters": {"onFailure": {"stream": name}},
+        **{what: {"to": to} for what, to in targets.items()},
+        **{f"function: {what}": {"to": {"function": {"image": "image", **it}}} for what, it in functions.items()},
+        **{f"transform: {what}": {"transform": {"image": "image", **it}} for what, it in functions.items()},
+    }
+
+
+def create(denial, user: str, spec: dict) -> str:
+    return denial(user, "create", "--filename=-", stdin=pipe(spec))
+
+
+@pytest.mark.parametrize("use", uses("any"))
+def test_an_author_may_use_only_what_is_theirs(denial, use):
+    assert create(denial, "author", uses("mine")[use]) == ""
+    assert "theirs" in create(denial, "author", uses("theirs")[use])
+    assert create(denial, "editor", uses("theirs")[use]) == ""
+
+
+def test_reading_a_stream_does_not_allow_writing_to_it(denial):
+    assert create(denial, "reader", {}) == ""
+    for use in ("stream", "dead letters"):
+        assert "you need `create` on datastreams/records" in create(denial, "reader", uses("mine")[use])
+
+
+@pytest.mark.parametrize(
+    "field", [{"labels": {"app": "shop"}}, {"annotations": {"a": "b"}}, {"priorityClassName": "high"}], ids=str
+)
+def test_settings_that_affect_other_pods_need_the_permission_to_create_pods(denial, field):
+    spec = {"to": {"function": {"image": "image", "podTemplate": field}}}
+    assert "you need `create` on pods" in create(denial, "author", spec)
+    assert create(denial, "editor", spec) == ""
+
+
+def test_every_one_of_many_secrets_is_checked(denial):
+    def function(names: list[str]) -> dict:
+        env = [
+            {"name": f"V{number}", "valueFrom": {"secretKeyRef": {"name": it, "key": "key"}}} for number, it in enumerate(names)
+        ]
+        transform = {"image": "image", "env": env, "podTemplate": {"serviceAccountName": "mine"}}
+        return {"transform": transform, "to": {"stream": {"name": "mine"}}, "onFailure": {"stream": "mine"}}
+
+    assert create(denial, "author", function(MANY[:16] * 4)) == ""
+    assert "secrets/theirs" in create(denial, "author", function([*MANY[:15], "theirs"]))
+    assert "more than 16" in create(denial, "author", function(MANY))
+    assert create(denial, "editor", function(MANY)) == ""
+
+
+def test_a_stored_pipe_can_be_paused_and_deleted_but_not_redirected(denial):
+    def patch(user: str, change: dict) -> str:
+        return denial(user, "patch", "pipe", "stored", "--type=merge", f"--patch={json.dumps(change)}")
+
+    assert patch("nobody", {"spec": {"paused": True}, "metadata": {"labels": {"a": "b"}}}) == ""
+    assert denial("nobody", "delete", "pipe", "stored") == ""
+    redirected = {"spec": {"to": {"http": {"url": "http://elsewhere"}}}}
+    assert "secrets/theirs" in patch("author", redirected)
+    assert "secrets/theirs" in patch("author", {"spec": {"onFailure": None}})
+    assert patch("editor", redirected) == ""
+
+
+def test_the_policy_checks_every_field_that_names_a_secret():
+    """A new field of this kind needs a line in the policy, and in `uses`."""
+
+    def paths(schema: dict, path: str) -> set[str]:
+        members = schema.get("items", schema).get("properties", {})
+        found = {it for name, member in members.items() for it in paths(member, f"{path}.{name}")}
+        is_named = "Secret" in schema.get("description", "") or path.endswith(("password", "accessKey"))
+        return found | ({path} if is_named else set())
+
+    definition = yaml.safe_load((CHART / "crds" / "pipes.yaml").read_text())
+    spec = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    policy = json.dumps(render()[0]["spec"]["variables"])
+    fields = {path.removesuffix(".name").rpartition(".")[2] for path in paths(spec, "spec")}
+    assert "credentials" in fields and {it for it in fields if it not in policy} == set()
+
+
+def test_an_installation_without_cluster_permissions_has_no_policy():
+    assert render("--set=crds.upgrade=false") == []
+    assert render("--set=worker.admissionPolicy=false") == []
+    assert len(render("--set=crds.upgrade=false,worker.admissionPolicy=true")) == 2

@@ -193,3 +193,161 @@ tests:
               summary: Puts to stream s fail, because a shard has no leader
               runbook: docs/runbooks/puts-failing.md
               console: /console/streams/s
+
+  - name: a replica that stays away, and one that restarts
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_shards_under_replicated{namespace="a", stream="s"}', values: '2x20'}
+      - {series: 'anabranch_operator_shards_under_replicated{namespace="a", stream="well"}', values: '0x5 2x3 0x12'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: AnabranchUnderReplicated, exp_alerts: []}
+      - eval_time: 11m
+        alertname: AnabranchUnderReplicated
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, stream: s}
+            exp_annotations:
+              summary: Stream s has too few caught-up replicas in 2 of its shards
+              runbook: docs/runbooks/under-replicated.md
+              console: /console/pods
+
+  - name: a shard without a majority, and a single replica that restarts
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_shards_unavailable{namespace="a", stream="s"}', values: '1x5'}
+      - {series: 'anabranch_operator_shards_unavailable{namespace="a", stream="well"}', values: '0 0 0 1 0 0'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: AnabranchNoMajority, exp_alerts: []}
+      - eval_time: 3m
+        alertname: AnabranchNoMajority
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a, stream: s}
+            exp_annotations:
+              summary: Stream s has no majority in 1 of its shards, so puts fail
+              runbook: docs/runbooks/no-majority.md
+              console: /console/pods
+
+  - name: lost volumes
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_shards_lost{namespace="a", stream="s"}', values: '0 0 3 3'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: AnabranchDataLost, exp_alerts: []}
+      - eval_time: 2m
+        alertname: AnabranchDataLost
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a, stream: s}
+            exp_annotations:
+              summary: Stream s has lost most or all replicas of 3 of its shards
+              runbook: docs/runbooks/data-lost.md
+              console: /console/pods
+
+  - name: an operator that is gone for hours; not one that is replaced or uninstalled, nor a single server
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_reconciles_total{namespace="a"}', values: '0+12x10 stale'}
+      - {series: 'anabranch_gateway_subscriptions{namespace="a"}', values: '0x200'}
+      - {series: 'anabranch_operator_reconciles_total{namespace="replaced", pod="old"}', values: '0+12x10 stale'}
+      - {series: 'anabranch_operator_reconciles_total{namespace="replaced", pod="new"}', values: '_x12 0+12x190'}
+      - {series: 'anabranch_gateway_subscriptions{namespace="replaced"}', values: '0x200'}
+      - {series: 'anabranch_operator_reconciles_total{namespace="uninstalled"}', values: '0+12x10 stale'}
+      - {series: 'anabranch_gateway_subscriptions{namespace="uninstalled"}', values: '0x10 stale'}
+      - {series: 'anabranch_gateway_subscriptions{namespace="single"}', values: '0x200'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: AnabranchOperatorDown, exp_alerts: []}
+      - eval_time: 16m
+        alertname: AnabranchOperatorDown
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a}
+            exp_annotations:
+              summary: No operator reconciles the namespace a, so conditions and replication alerts are outdated
+              runbook: docs/runbooks/operator-down.md
+      - eval_time: 3h
+        alertname: AnabranchOperatorDown
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a}
+            exp_annotations:
+              summary: No operator reconciles the namespace a, so conditions and replication alerts are outdated
+              runbook: docs/runbooks/operator-down.md
+
+  - name: an operator that never gets the lease
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_is_leader{namespace="a"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: AnabranchOperatorDown
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a}
+            exp_annotations:
+              summary: No operator reconciles the namespace a, so conditions and replication alerts are outdated
+              runbook: docs/runbooks/operator-down.md
+
+  - name: pipes without a worker, pipes with one, and neither
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_pipes{namespace="a"}', values: '2x20'}
+      - {series: 'anabranch_worker_pipes{namespace="a"}', values: '2x5 stale'}
+      - {series: 'anabranch_operator_pipes{namespace="well"}', values: '1x20'}
+      - {series: 'anabranch_worker_pipes{namespace="well"}', values: '0x20'}
+      - {series: 'anabranch_operator_pipes{namespace="none"}', values: '0x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: AnabranchWorkerDown, exp_alerts: []}
+      - eval_time: 12m
+        alertname: AnabranchWorkerDown
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a}
+            exp_annotations:
+              summary: No worker runs the pipes of the namespace a
+              runbook: docs/runbooks/worker-down.md
+              console: /console/pipes
+
+  - name: a disk that fills, one that is full but steady, and one that has just begun to grow
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_store_free_bytes{namespace="a", pod="filling"}', values: '25e9-2e8x60'}
+      - {series: 'anabranch_store_disk_bytes{namespace="a", pod="filling"}', values: '75e9+2e8x60'}
+      - {series: 'anabranch_store_free_bytes{namespace="a", pod="steady"}', values: '10e9x60'}
+      - {series: 'anabranch_store_disk_bytes{namespace="a", pod="steady"}', values: '90e9x60'}
+      - {series: 'anabranch_store_free_bytes{namespace="a", pod="new"}', values: '99e9-5e8x60'}
+      - {series: 'anabranch_store_disk_bytes{namespace="a", pod="new"}', values: '1e9+5e8x60'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: AnabranchDiskFilling, exp_alerts: []}
+      - eval_time: 30m
+        alertname: AnabranchDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pod: filling}
+            exp_annotations:
+              summary: The disk of filling will reject puts within four hours
+              runbook: docs/runbooks/disk-filling.md
+
+  - name: a certificate of 90 days with 10 left, one of a day with half left, and one of ten years with one left
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_certificate_start_timestamp_seconds{namespace="a", certificate="api"}', values: '-6912000x10'}
+      - {series: 'anabranch_certificate_expiry_timestamp_seconds{namespace="a", certificate="api"}', values: '864360x10'}
+      - {series: 'anabranch_certificate_start_timestamp_seconds{namespace="a", certificate="internal"}', values: '-43200x10'}
+      - {series: 'anabranch_certificate_expiry_timestamp_seconds{namespace="a", certificate="internal"}', values: '43200x10'}
+      - {series: 'anabranch_certificate_start_timestamp_seconds{namespace="a", certificate="internal-ca"}', values: '-283824000x10'}
+      - {series: 'anabranch_certificate_expiry_timestamp_seconds{namespace="a", certificate="internal-ca"}', values: '31536000x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: AnabranchCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, certificate: api}
+            exp_annotations:
+              summary: The api certificate expires in 10d 0h 0m 0s
+              runbook: docs/runbooks/certificate-expiring.md
+
+  - name: an expired certificate
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_certificate_start_timestamp_seconds{namespace="a", certificate="api"}', values: '-86400x10'}
+      - {series: 'anabranch_certificate_expiry_timestamp_seconds{namespace="a", certificate="api"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: AnabranchCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, certificate: api}
+            exp_annotations:
+              summary: The api certificate has expired
+              runbook: docs/runbooks/certificate-expiring.md

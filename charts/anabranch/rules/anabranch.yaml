@@ -10,6 +10,13 @@ groups:
                + sum by (namespace, stream) (rate(anabranch_stream_incoming_records_total[1m])) > 0)
       - record: stream:anabranch_iterator_age_seconds:p99
         expr: histogram_quantile(0.99, sum by (namespace, stream, le) (rate(anabranch_stream_iterator_age_seconds_bucket[5m])))
+      # It refers to itself, so that it stays at 0 after the last operator is gone, for as long as the namespace has a gateway.
+      - record: namespace:anabranch_operator_reconciles:increase3m
+        expr: |
+          sum by (namespace) (increase(anabranch_operator_reconciles_total[3m]))
+            or 0 * max by (namespace) (anabranch_operator_is_leader)
+            or 0 * namespace:anabranch_operator_reconciles:increase3m
+              and on (namespace) last_over_time(anabranch_gateway_subscriptions[4m])
 
   - name: anabranch.alerts
     rules:
@@ -119,3 +126,66 @@ groups:
           summary: 'Puts to stream {{ $labels.stream }} fail, because a shard has no leader'
           runbook: docs/runbooks/puts-failing.md
           console: '/console/streams/{{ $labels.stream }}'
+      - alert: AnabranchUnderReplicated
+        expr: max by (namespace, stream) (anabranch_operator_shards_under_replicated) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
+          runbook: docs/runbooks/under-replicated.md
+          console: '/console/pods'
+      - alert: AnabranchNoMajority
+        expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Stream {{ $labels.stream }} has no majority in {{ $value }} of its shards, so puts fail'
+          runbook: docs/runbooks/no-majority.md
+          console: '/console/pods'
+      - alert: AnabranchDataLost
+        expr: max by (namespace, stream) (anabranch_operator_shards_lost) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'Stream {{ $labels.stream }} has lost most or all replicas of {{ $value }} of its shards'
+          runbook: docs/runbooks/data-lost.md
+          console: '/console/pods'
+      - alert: AnabranchOperatorDown
+        expr: namespace:anabranch_operator_reconciles:increase3m == 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
+          runbook: docs/runbooks/operator-down.md
+      - alert: AnabranchWorkerDown
+        expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No worker runs the pipes of the namespace {{ $labels.namespace }}'
+          runbook: docs/runbooks/worker-down.md
+          console: '/console/pipes'
+      # A disk grows steadily until the retention period is over, so the trend counts only in its last 30 %. The clamp is the reserve.
+      - alert: AnabranchDiskFilling
+        expr: |
+          max by (namespace, pod, instance) (
+            (predict_linear(anabranch_store_free_bytes[1h], 4 * 3600)
+              < bool clamp(0.05 * (anabranch_store_free_bytes + anabranch_store_disk_bytes), 2 ^ 28, 2 ^ 30))
+            * (anabranch_store_free_bytes / (anabranch_store_free_bytes + anabranch_store_disk_bytes) < bool 0.3)
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
+          runbook: docs/runbooks/disk-filling.md
+      # Automatic renewal usually begins when a third of the lifetime is left.
+      - alert: AnabranchCertificateExpiring
+        expr: |
+          min by (namespace, certificate) (
+            anabranch_certificate_expiry_timestamp_seconds - time()
+              < (anabranch_certificate_expiry_timestamp_seconds - anabranch_certificate_start_timestamp_seconds) / 6
+          ) < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The {{ $labels.certificate }} certificate {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
+          runbook: docs/runbooks/certificate-expiring.md

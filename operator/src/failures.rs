@@ -3,6 +3,7 @@
 //! Such work fails for a moment whenever a pod restarts or a leader is elected. Only failures that last are reported.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -59,6 +60,12 @@ impl Failures {
         failures.retain(|_, failure| now.saturating_duration_since(failure.last) < PERIOD);
         failures
     }
+}
+
+/// The text of an error, followed by those of its sources.
+pub fn with_causes(error: &(dyn Error + 'static)) -> String {
+    let causes = anyhow::Chain::new(error).map(ToString::to_string);
+    causes.collect::<Vec<_>>().join(": ")
 }
 
 #[cfg(test)]

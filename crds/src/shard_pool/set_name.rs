@@ -10,12 +10,16 @@ const UNCHANGED_LEN_MAX: usize = SET_NAME_LEN_MAX - SUFFIX.len() + 3;
 /// Leaves room for a dash and eight digits.
 const PREFIX_LEN_MAX: usize = SET_NAME_LEN_MAX - SUFFIX.len() - 9;
 
-/// `POOL-shards`. If Kubernetes does not accept that for pods, a shortened name without dots and with a hash.
+/// `POOL-shards`. If no Service or pod can have that name: a shortened one that starts with a letter, has no dots, and
+/// ends in a hash.
 pub fn set_name(pool: &str) -> String {
-    if pool.len() <= UNCHANGED_LEN_MAX && !pool.contains('.') {
+    let starts_with_letter = pool.starts_with(|first: char| first.is_ascii_lowercase());
+    if starts_with_letter && pool.len() <= UNCHANGED_LEN_MAX && !pool.contains('.') {
         return format!("{pool}{SUFFIX}");
     }
-    let prefix: String = pool.chars().take(PREFIX_LEN_MAX).collect();
+    let letter = if starts_with_letter { "" } else { "p-" };
+    let prefix = letter.chars().chain(pool.chars());
+    let prefix: String = prefix.take(PREFIX_LEN_MAX).collect();
     let prefix = prefix.replace('.', "-");
     // FNV-1a. The hashers of the standard library can change between versions of Rust.
     let hash = pool.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
@@ -30,7 +34,7 @@ mod tests {
 
     #[test]
     fn a_pool_that_can_have_volumes_keeps_its_name() {
-        for pool in ["shared", "orders-v1", "2024", &"a".repeat(48)] {
+        for pool in ["shared", "orders-v1", &"a".repeat(48)] {
             assert_eq!(set_name(pool), format!("{pool}-shards"));
         }
     }
@@ -38,6 +42,7 @@ mod tests {
     #[test]
     fn other_pools_get_distinct_names_that_fit() {
         assert_eq!(set_name("orders.v1"), "orders-v1-5f966793-shards");
+        assert!(set_name("2024").starts_with("p-2024-"));
         assert_ne!(set_name("a.b-c"), set_name("a-b.c"));
         let (one, other) = (set_name(&"a".repeat(49)), set_name(&"a".repeat(63)));
         assert_ne!(one, other);

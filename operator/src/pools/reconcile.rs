@@ -266,10 +266,7 @@ async fn apply_pool(
     let volumes = expand_volumes(pools, observed).await;
     let volumes = volumes.context("expand the volumes")?;
     // The Service comes first: pods need it for their DNS names.
-    let service_name = service_name(&pool.name_any(), observed.set.as_ref());
-    let mut service = service(pool, settings.port);
-    service["metadata"]["name"] = Value::from(service_name.as_str());
-    let applied = pools.apply(&service, None).await;
+    let applied = pools.apply(&service(pool, settings.port), None).await;
     applied.context("apply the Service")?;
     if settings.network_policies {
         let applied = pools.apply(&network_policy(pool, settings), None).await;
@@ -282,28 +279,13 @@ async fn apply_pool(
             _ => None,
         };
         let size = size.as_deref().unwrap_or(&pool.spec.pods.storage.size);
-        let mut desired = stateful_set(pool, settings, plan.pods, size);
-        desired["spec"]["serviceName"] = Value::from(service_name);
+        let desired = stateful_set(pool, settings, plan.pods, size);
         let applied = apply_set(pools, observed, &desired).await;
         set = Some(applied.context("apply the StatefulSet")?);
     }
     let assigned = assign_pods(pools, snapshot, &plan.placements).await;
     assigned.context("assign shards to pods")?;
     Ok((volumes, set))
-}
-
-/// The name that the pool's `set` has for its Service: it is immutable. Otherwise that of the set, if it starts with a
-/// letter, as the name of a Service must.
-fn service_name(pool: &str, set: Option<&StatefulSet>) -> String {
-    if let Some(name) = set.and_then(|set| set.spec.service_name.clone()) {
-        return name;
-    }
-    let name = set_name(pool);
-    if name.starts_with(|first: char| first.is_ascii_lowercase()) {
-        name
-    } else {
-        format!("pool-{name}")
-    }
 }
 
 async fn apply_set(

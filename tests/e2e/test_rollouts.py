@@ -1,0 +1,149 @@
+"""Rollouts and drains never take the majority of a shard, whatever else is wrong."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import time
+
+import pytest
+
+from cluster.kubectl import KubectlError
+from e2e.installation import Installation, Load, process_of
+
+THREE = {"replication": {"factor": 3}}
+#: Long enough for several reconciles, and for a pod to be considered lost.
+A_WHILE_SECONDS = 20
+
+
+def pods(installation: Installation, pool: str) -> dict[str, str]:
+    """The UIDs of the pods that are not terminating, by name."""
+    found = installation.get("pods", "--selector", f"anabranch.dev/pool={pool}")["items"]
+    return {it["metadata"]["name"]: it["metadata"]["uid"] for it in found if "deletionTimestamp" not in it["metadata"]}
+
+
+def replaced(installation: Installation, pool: str, before: dict[str, str]) -> set[str]:
+    now = pods(installation, pool)
+    return {name for name, uid in before.items() if now.get(name) != uid}
+
+
+def change(installation: Installation, stream: str, template: dict) -> None:
+    installation.kubectl(
+        "patch", "datastream", stream, "--type=merge", "--patch", json.dumps({"spec": {"podTemplate": template}})
+    )
+
+
+def until_reconciled(installation: Installation, stream: str, reason: str) -> str:
+    installation.until(reason, lambda: installation.condition(stream, "Reconciled").get("reason") == reason, 90)
+    return installation.condition(stream, "Reconciled")["message"]
+
+
+def may_evict(installation: Installation, pod: str) -> bool:
+    """What a drain asks for."""
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}, "deleteOptions": {"dryRun": ["All"]}}
+    path = f"/api/v1/namespaces/{installation.namespace}/pods/{pod}/eviction"
+    try:
+        installation.kubectl("create", "--raw", path, "--filename=-", stdin=json.dumps(eviction))
+    except KubectlError as error:
+        assert "disruption budget" in str(error)
+        return False
+    return True
+
+
+def test_a_template_that_cannot_be_scheduled_gets_one_pod_until_it_is_reverted(installation: Installation) -> None:
+    installation.stream("misplaced", 2, **THREE)
+    before = pods(installation, "misplaced")
+    with Load(installation, "misplaced") as load:
+        change(installation, "misplaced", {"nodeSelector": {"disks": "none"}})
+        assert "misplaced-shards-2 cannot start (Unschedulable" in until_reconciled(installation, "misplaced", "RolloutBlocked")
+        assert not may_evict(installation, "misplaced-shards-0")
+        change(installation, "misplaced", {"nodeSelector": None})
+        until_reconciled(installation, "misplaced", "AsExpected")
+        installation.until_rolled_out("misplaced")
+    assert replaced(installation, "misplaced", before) == {"misplaced-shards-2"}
+    load.check()
+
+
+@pytest.mark.nightly
+def test_a_rollout_waits_for_a_voter_that_is_ready_but_behind(installation: Installation) -> None:
+    installation.stream("lagging", 2, **THREE)
+    process = process_of("lagging-shards-0")
+    if process is None:
+        pytest.skip("the pods' processes are on another machine")
+    before = pods(installation, "lagging")
+    with Load(installation, "lagging") as load:
+        installation.until("a drain may take a pod", lambda: may_evict(installation, "lagging-shards-1"))
+        os.kill(process, signal.SIGSTOP)
+        try:
+            installation.until("a drain must wait", lambda: not may_evict(installation, "lagging-shards-1"), 20)
+            change(installation, "lagging", {"resources": {"requests": {"cpu": "11m"}}})
+            first = installation.until("a pod is restarted", lambda: replaced(installation, "lagging", before))
+            assert first == {"lagging-shards-0"}
+        finally:
+            if process_of("lagging-shards-0") == process:
+                os.kill(process, signal.SIGCONT)
+        installation.until_rolled_out("lagging")
+    assert replaced(installation, "lagging", before) == set(before)
+    load.check()
+
+
+@pytest.mark.nightly
+@pytest.mark.exclusive
+def test_no_second_pod_stops_while_one_has_no_node(installation: Installation) -> None:
+    installation.stream("cordoned", 2, **THREE)
+    before, kubectl = pods(installation, "cordoned"), installation.cluster.kubectl
+    nodes = kubectl("get", "nodes", "--output", "name").split()
+    with Load(installation, "cordoned") as load:
+        kubectl("cordon", *nodes)
+        try:
+            installation.kubectl("delete", "pod", "cordoned-shards-0")
+            change(installation, "cordoned", {"resources": {"requests": {"cpu": "11m"}}})
+            until_reconciled(installation, "cordoned", "RolloutBlocked")
+            time.sleep(A_WHILE_SECONDS)
+            assert replaced(installation, "cordoned", before) == {"cordoned-shards-0"}
+        finally:
+            kubectl("uncordon", *nodes)
+        installation.until_rolled_out("cordoned")
+    assert replaced(installation, "cordoned", before) == set(before)
+    load.check()
+
+
+@pytest.mark.nightly
+def test_a_pod_that_crashes_stops_a_rollout_and_may_be_drained(installation: Installation) -> None:
+    """A flag that the shard pods reject has the effect of an image that does not start."""
+    installation.stream("crashing", 2, **THREE)
+    before = pods(installation, "crashing")
+    with Load(installation, "crashing") as load:
+        installation.upgrade("operator.extraArgs={--shard-arg=--no-such-flag}")
+        try:
+            assert "crashing-shards-2 cannot start" in until_reconciled(installation, "crashing", "RolloutBlocked")
+            assert may_evict(installation, "crashing-shards-2") and not may_evict(installation, "crashing-shards-1")
+        finally:
+            done = installation.run_helm("rollback")
+        assert done.returncode == 0, done.stderr
+        until_reconciled(installation, "crashing", "AsExpected")
+        for pool in ("crashing", "shared"):
+            installation.until_rolled_out(pool)
+    assert replaced(installation, "crashing", before) == {"crashing-shards-2"}
+    load.check()
+
+
+@pytest.mark.nightly
+def test_a_paused_pool_keeps_its_pods_until_it_is_resumed(installation: Installation) -> None:
+    """With the commands of docs/rollouts.md."""
+    installation.stream("paused", 1)
+    before = pods(installation, "paused")
+    installation.kubectl("annotate", "shardpool", "paused", "anabranch.dev/reconciliation-paused=true")
+    until_reconciled(installation, "paused", "Paused")
+    installation.kubectl("rollout", "restart", "statefulset/paused-shards")
+    time.sleep(12)
+    assert replaced(installation, "paused", before) == set()
+    installation.kubectl("annotate", "shardpool", "paused", "anabranch.dev/reconciliation-paused-")
+    installation.kubectl("wait", "shardpool/paused", "--for=condition=Progressing")
+    installation.kubectl("wait", "shardpool/paused", "--for=condition=Progressing=False", "--timeout=90s")
+    assert replaced(installation, "paused", before) == set(before)
+    assert installation.get("statefulset", "paused-shards")["status"]["readyReplicas"] == 1
+
+    installation.kubectl("patch", "shardpool", "paused", "--type=merge", "--patch", '{"spec":{"disruptionBudget":"Disabled"}}')
+    installation.until("no limit", lambda: installation.get("pdb", "paused-shards")["spec"]["maxUnavailable"] == "100%")

@@ -3,7 +3,7 @@ use super::*;
 /// One pod for each description. Without words, a pod is healthy and may stop.
 fn pods(descriptions: &[&str]) -> Vec<RolloutPod> {
     let pod = |(ordinal, description): (usize, &&str)| {
-        let has = |word| description.split(' ').any(|it| it == word);
+        let has = |word: &str| description.split(' ').any(|it| it == word);
         let states = [
             ("missing", PodState::Missing),
             ("terminating", PodState::Terminating),

@@ -19,8 +19,15 @@ pub const RECONCILIATION_PAUSED: &str = "anabranch.dev/reconciliation-paused";
 /// Annotation of a CRD: the release that it comes from.
 pub const VERSION: &str = "anabranch.dev/version";
 /// Annotation of a `Shard`: the UID of the `DataStream` object that it was created for. A new `DataStream` with the same name has
-/// another UID, and adopts the shard only if the shard's log is still on its pods.
+/// another UID, and adopts the shard only if the shard's log is still on its pods. A user's `Reshard` gets it when it is accepted.
 pub const MADE_FOR: &str = "anabranch.dev/made-for";
+/// Annotation of a `DataStream`: with the value [`ACCEPT_DATA_LOSS`], shards that have lost the majority of their volumes continue
+/// from a remaining one. The operator then removes it.
+pub const FORCE_RECOVERY: &str = "anabranch.dev/force-recovery";
+/// The value of [`FORCE_RECOVERY`].
+pub const ACCEPT_DATA_LOSS: &str = "accept-data-loss";
+/// Annotation of a `ShardPool`: an `id` of `status.orphanedLogs`. The operator deletes those logs, and then the annotation.
+pub const DELETE_LOGS: &str = "anabranch.dev/delete-logs";
 /// Finalizer of a `DataStream`: keeps the object until `deletionPolicy` has been applied to its records.
 pub const FINALIZER: &str = "anabranch.dev/records";
 /// Value of `app.kubernetes.io/managed-by` on objects that the operator creates.

@@ -7,6 +7,7 @@
 //!               Pod        ─► restarts for a new template (rollouts)
 //!  replicas     Shard      ─► voters of the shard's Raft group, on those pods
 //!  health       shard pods ─► reachable and caught-up voters of each shard, for all controllers
+//!  recovery     volumes    ─► lost Shards, orphaned logs, forced recovery
 //!  autoscaling  load       ─► Reshard, status.autoscaling of the DataStream
 //!  pipes        Pipe       ─► the pods of its function, status.lag
 //!  (catalog)    Reconciler: activates, reshards, expires and deletes streams, as in a standalone node
@@ -37,6 +38,7 @@ pub mod namespace;
 pub mod options;
 pub mod pipes;
 pub mod pools;
+pub mod recovery;
 mod removal;
 pub mod replicas;
 pub mod resources;

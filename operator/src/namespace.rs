@@ -38,6 +38,7 @@ use crate::installations::Settings;
 use crate::metrics::Metrics;
 use crate::pipes::PipeController;
 use crate::pools::{self, PoolController};
+use crate::recovery::RecoveryController;
 use crate::removal::Removal;
 use crate::replicas::ReplicaController;
 use crate::streams::{self, StreamController};
@@ -255,6 +256,13 @@ impl Namespace {
         let interval = Duration::from_secs(options.autoscaling_interval);
         tasks.spawn(autoscaling.run(interval, tasks.shutdown.clone()));
         let streams = StreamController {
+            recovery: RecoveryController::new(
+                (client.clone(), self.name.clone()),
+                Arc::clone(&catalog),
+                Arc::clone(&remote),
+                Arc::clone(&disks),
+                events.clone(),
+            ),
             client,
             namespace: self.name.clone(),
             catalog: Arc::clone(&catalog),

@@ -32,6 +32,8 @@ pub enum ConditionType {
     ScheduleValid,
     /// The operator applies the spec. False if it fails, if a rollout is blocked, or if it is paused.
     Reconciled,
+    /// The volumes have records that the stream cannot serve without a command. The message names it. Absent otherwise.
+    RecoveryNeeded,
     /// A type written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

@@ -68,6 +68,8 @@ pub enum Reason {
     ReconcileFailed,
     /// A shard of the pool has a voter that is down or behind.
     UnderReplicated,
+    /// Volumes have logs with the name of the stream that it does not use.
+    OrphanedLogs,
     /// A reason written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

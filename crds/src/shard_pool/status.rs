@@ -4,6 +4,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::condition::Condition;
+use crate::time::Time;
 
 /// Observed state of the pool.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
@@ -32,7 +33,29 @@ pub struct ShardPoolStatus {
     /// Image of all pods. It changes when a rollout is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// Logs on the volumes that no `DataStream` uses, by stream: at most 100. Absent until every volume has been read once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub orphaned_logs: Option<Vec<OrphanedLogs>>,
     /// Label selector of the pods, for the `scale` subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+}
+
+/// The logs of one deleted or lost stream.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OrphanedLogs {
+    /// The value for the annotation `anabranch.dev/delete-logs`.
+    pub id: String,
+    /// The stream's name in the Kinesis API.
+    pub stream_name: String,
+    /// Number of shards with a log.
+    pub shards: u32,
+    /// The pods with a log.
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub pods: Vec<String>,
+    /// Time of the last write. Absent if the logs never had a record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_write: Option<Time>,
 }

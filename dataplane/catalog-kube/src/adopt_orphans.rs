@@ -11,6 +11,7 @@ use anabranch_crds::data_stream::{DataStreamStatus, StreamPhase};
 use anabranch_crds::{DataStream, Shard as ShardObject, Time, labels};
 use anabranch_domain::catalog::{
     Account, Reshard, ReshardKind, ReshardStatus, RunningOperation, Shard, Snapshot, Stream,
+    StreamStatus,
 };
 use anabranch_domain::quota::Limits;
 use anabranch_domain::{PodName, ShardUid, StreamName, Timestamp};
@@ -21,6 +22,7 @@ use tracing::info;
 use super::{KubernetesCatalog, NUMBER_ANNOTATION, View, projection, rendering};
 use crate::client::Planned;
 use crate::create_stream::add_finalizer;
+use crate::recover::outdated_reshards;
 use crate::writes::{Kind, Verb, Write};
 
 /// A shard of a deleted stream.
@@ -83,7 +85,7 @@ impl KubernetesCatalog {
                     unreadable(format!("Shard {}: invalid streamName", shard.name_any()))
                 })?,
                 pool: shard.spec.pool.clone(),
-                shard: projection::shard(shard).map_err(|it| unreadable(it.to_string()))?,
+                shard: projection::stored_shard(shard).map_err(|it| unreadable(it.to_string()))?,
             })
         });
         retained.collect()
@@ -91,7 +93,13 @@ impl KubernetesCatalog {
 
     /// Gives the `DataStream` object the stream UID, the shards and the counters of the deleted stream. `seen` contains
     /// the shards whose logs were found on the pods. The adoption fails if it differs from the current shards.
-    pub async fn adopt(&self, name: &str, seen: &BTreeSet<ShardUid>) -> Result<(), CatalogError> {
+    /// `created` is the creation time of the stream, if the volumes know it.
+    pub async fn adopt(
+        &self,
+        name: &str,
+        seen: &BTreeSet<ShardUid>,
+        created: Option<Timestamp>,
+    ) -> Result<(), CatalogError> {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
             let view = self.shared.view();
@@ -99,15 +107,15 @@ impl KubernetesCatalog {
                 return Ok(());
             };
             let account = Account::clone(&self.shared.newest.load().account);
-            let writes =
-                adoption(&view, object, seen, &account).map_err(CatalogError::Unavailable)?;
+            let writes = adoption(&view, object, seen, created, &account);
+            let writes = writes.map_err(CatalogError::Unavailable)?;
             Planned::on(&view.objects, writes)
         };
         Self::ignore_conflict(self.shared.execute(planned).await)?;
         info!(
             object = name,
             shards = seen.len(),
-            "adopted the records of the deleted stream"
+            "adopted the records on the volumes"
         );
         Ok(())
     }
@@ -140,6 +148,7 @@ fn adoption(
     view: &View,
     object: &DataStream,
     seen: &BTreeSet<ShardUid>,
+    created: Option<Timestamp>,
     account: &Account,
 ) -> Result<Vec<Write>, String> {
     let name = object.name_any();
@@ -154,7 +163,7 @@ fn adoption(
     let [uid] = Vec::from_iter(uids)[..] else {
         return Err("the shards belong to different streams".to_owned());
     };
-    let created = read.iter().map(|shard| shard.created).min();
+    let created = created.or(read.iter().map(|shard| shard.created).min());
     let created = created.unwrap_or(Timestamp::EPOCH);
     let mut known = object.clone();
     known.status = Some(DataStreamStatus {
@@ -163,18 +172,21 @@ fn adoption(
         phase: StreamPhase::Active,
         ..object.status.clone().unwrap_or_default()
     });
-    let stream = projection::stream_of(&view.objects, &known).map_err(|it| it.to_string())?;
+    let mut stream = projection::stream_of(&view.objects, &known).map_err(|it| it.to_string())?;
     let running_operations = projection::running_operations(&view.objects, &name);
+    stream.status = if running_operations.is_empty() {
+        StreamStatus::Active
+    } else {
+        StreamStatus::Updating
+    };
     let stream_name = stream.name.clone();
     let checked = Snapshot::new(account.clone(), Limits::unlimited()).with_stream(stream);
     let checked = checked.map_err(|gap| format!("the shards do not cover all hash keys: {gap}"))?;
     let stream = &checked.streams[&stream_name];
 
     let mut writes: Vec<_> = add_finalizer(object).into_iter().collect();
+    writes.extend(outdated_reshards(view, object));
     if !running_operations.is_empty() {
-        if view.objects.reshards_of(&name).next().is_some() {
-            return Err("the reshards of the deleted stream are still being deleted".to_owned());
-        }
         writes.extend(resumed_reshard(stream, &name, running_operations));
     }
     writes.push(Write {

@@ -60,7 +60,7 @@ fn adopted(view: &View) -> Result<Vec<Write>, String> {
     let shards = view.objects.shards_of("clicks");
     let seen = shards.map(|it| projection::shard(it).expect("a valid shard").uid);
     let object = view.objects.streams["clicks"].clone();
-    adoption(view, &object, &seen.collect(), &account)
+    adoption(view, &object, &seen.collect(), None, &account)
 }
 
 fn status(writes: &[Write]) -> serde_json::Value {

@@ -220,7 +220,10 @@ where
     if let Some(owner) = owner {
         metadata["labels"][labels::STREAM] = Value::from(write.stream.clone());
         if write.kind == Kind::Shard {
-            metadata["annotations"][labels::MADE_FOR] = json!(owner.metadata.uid);
+            let made_for = &mut metadata["annotations"][labels::MADE_FOR];
+            if made_for.is_null() {
+                *made_for = json!(owner.metadata.uid);
+            }
         } else {
             metadata["ownerReferences"] = json!([owner.controller_owner_ref(&())]);
         }

@@ -22,6 +22,7 @@ use super::{KnownNames, KubernetesCatalog, Role, View, projection, rendering};
 use crate::adopt_orphans::{is_created_for, retained_shards_of};
 use crate::client::{Planned, WriteError};
 use crate::objects::{Change as ObjectChange, Event, Objects};
+use crate::recover::{is_restored, restored_reshards};
 use crate::writes::{Kind, Verb, Write, writes};
 
 impl KubernetesCatalog {
@@ -105,7 +106,11 @@ impl KubernetesCatalog {
             let stream = view.name_of.get(&reshard.spec.stream);
             let kind = projection::reshard_kind(reshard);
             let reason = reshard.spec.reason.clone();
+            let owner = view.objects.streams.get(&reshard.spec.stream);
             let decision = match (stream, kind) {
+                _ if owner.is_some_and(|owner| is_restored(reshard, owner)) => {
+                    Err("it was restored from a backup, and is not repeated".to_owned())
+                }
                 (None, _) => Err("the DataStream does not exist".to_owned()),
                 (_, None) => Err("the spec is invalid".to_owned()),
                 (Some(stream), Some(kind)) => self.validate_reshard(stream, kind, reason),
@@ -118,13 +123,20 @@ impl KubernetesCatalog {
                     (status, Some(message))
                 }
             };
-            let write = Write {
+            let write = |verb| Write {
                 kind: Kind::Reshard,
                 name: object.to_owned(),
                 stream: reshard.spec.stream.clone(),
-                verb: Verb::PatchStatus(json!({ "status": status })),
+                verb,
             };
-            (Planned::on(&view.objects, vec![write]), refusal)
+            // A backup may drop the status, and keeps annotations.
+            let mark = owner.filter(|_| refusal.is_none()).map(|owner| {
+                let annotations = json!({ labels::MADE_FOR: owner.metadata.uid });
+                Verb::Patch(json!({ "metadata": { "annotations": annotations } }))
+            });
+            let status = Verb::PatchStatus(json!({ "status": status }));
+            let writes = mark.into_iter().chain([status]).map(write).collect();
+            (Planned::on(&view.objects, writes), refusal)
         };
         let (planned, refusal) = planned;
         Self::ignore_conflict(self.shared.execute(planned).await)?;
@@ -187,8 +199,8 @@ impl KubernetesCatalog {
         Ok(accepted.map(|(_, reshard)| rendering::reshard_status(reshard)))
     }
 
-    /// Deletes shards of an interrupted split, whose siblings were never created. The write lock ensures that no split
-    /// is being written at the same time.
+    /// Deletes restored reshards, and shards of an interrupted split whose siblings were never created. The write lock
+    /// ensures that no split is being written at the same time.
     pub async fn delete_orphaned(&self, object: &str) -> Result<(), CatalogError> {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
@@ -200,7 +212,11 @@ impl KubernetesCatalog {
                 stream: object.to_owned(),
                 verb: Verb::Delete,
             });
-            Planned::on(&view.objects, writes.collect())
+            let stream = view.objects.streams.get(object);
+            let restored = stream
+                .into_iter()
+                .flat_map(|it| restored_reshards(&view, it));
+            Planned::on(&view.objects, writes.chain(restored).collect())
         };
         Self::ignore_conflict(self.shared.execute(planned).await)
     }

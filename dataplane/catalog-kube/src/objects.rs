@@ -1,7 +1,8 @@
 //! A cache of the custom resources of one namespace, fed by watches and by the responses to this process's own writes.
 //!
 //! Invariant: the newest version wins. A late watch event does not replace the response to a write, and a late response
-//! does not restore a deleted object. This module does not interpret the objects.
+//! does not restore a deleted object. Only a complete list replaces newer versions, because a restore of etcd takes them
+//! back. This module does not interpret the objects.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -27,7 +28,7 @@ pub(crate) struct Objects {
 /// Late responses arrive within seconds after the deletion, so a short history is enough.
 const DELETED_UIDS_MAX: usize = 1024;
 
-/// The UIDs of the last deleted objects. Kubernetes never reuses a UID.
+/// The UIDs of the last deleted objects. Only a restore of etcd brings one back.
 #[derive(Debug, Clone, Default)]
 struct DeletedUids(VecDeque<String>);
 
@@ -41,7 +42,11 @@ impl DeletedUids {
             }
             Change::Deleted(object) => object.meta().uid.as_ref(),
             Change::DeletedUnreadable(meta) => meta.uid.as_ref(),
-            Change::Replaced { .. } => None,
+            Change::Replaced { objects, .. } => {
+                let listed: BTreeSet<_> = objects.iter().filter_map(ResourceExt::uid).collect();
+                self.0.retain(|uid| !listed.contains(uid));
+                None
+            }
         };
         if let Some(uid) = deleted_uid {
             self.0.push_back(uid.clone());
@@ -222,15 +227,8 @@ fn apply<T: kube::Resource<DynamicType = ()>>(
                     all.insert(name, known);
                 }
             }
-            for object in objects {
-                let name = object.name_any();
-                // An object that was written after the list was made stays.
-                let newest = match kind.remove(&name) {
-                    Some(known) if !is_newer(&object, &known) => known,
-                    _ => object,
-                };
-                all.insert(name, newest);
-            }
+            // If an object was written after the list was made, the watch reports that next.
+            all.extend(objects.into_iter().map(|it| (it.name_any(), it)));
             *kind = all;
         }
     }
@@ -309,6 +307,9 @@ mod tests {
         let unreadable = Change::DeletedUnreadable(Box::new(stream("a", "2", 11).metadata));
         assert_eq!(take(unreadable), (1, None));
         assert_eq!(take(applied("2", 10)), (0, None));
+        let restored = replaced(vec![stream("a", "2", 10)]);
+        assert_eq!(take(restored), (1, Some(10)), "etcd was restored");
+        assert_eq!(take(applied("2", 12)), (1, Some(12)));
     }
 
     #[test]
@@ -322,7 +323,7 @@ mod tests {
         assert_eq!(version_of(&objects, "a"), Some(7));
         let list = vec![stream("a", "1", 6), stream("b", "2", 3)];
         objects.apply(Event::Stream(replaced(list)));
-        assert_eq!(version_of(&objects, "a"), Some(7));
+        assert_eq!(version_of(&objects, "a"), Some(6), "etcd was restored");
         assert_eq!(version_of(&objects, "b"), Some(3));
         objects.apply(Event::Stream(Change::Replaced {
             objects: Vec::new(),

@@ -26,6 +26,7 @@ use imbl::OrdMap;
 use kube::ResourceExt;
 
 use crate::objects::Objects;
+use crate::recover::is_restored;
 
 /// A custom resource with an invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,7 +78,7 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
     } else {
         Shards::default()
     };
-    let reshards = reshards(objects, name, &shards)?;
+    let reshards = reshards(objects, object, &shards)?;
     let is_resharding = reshards
         .values()
         .any(|reshard| reshard.status == ReshardStatus::Running);
@@ -217,6 +218,17 @@ fn shards(objects: &Objects, stream: &str, phase: StreamPhase) -> Result<Shards,
 /// Parses a `Shard` object, without the state that follows from other shards.
 pub(crate) fn shard(object: &anabranch_crds::Shard) -> Result<Shard, InvalidObject> {
     parse_shard(object).map(|member| member.shard)
+}
+
+/// Like [`shard`], with the times in its status.
+pub(crate) fn stored_shard(object: &anabranch_crds::Shard) -> Result<Shard, InvalidObject> {
+    let member = parse_shard(object)?;
+    let closed = |(ending, closed_at)| ShardStatus::Closed { ending, closed_at };
+    Ok(Shard {
+        status: member.closed.map_or(ShardStatus::Creating, closed),
+        opened_at: member.opened_at,
+        ..member.shard
+    })
 }
 
 fn parse_shard(object: &anabranch_crds::Shard) -> Result<ParsedShard, InvalidObject> {
@@ -382,17 +394,17 @@ fn opened_at(members: &BTreeMap<ShardId, ParsedShard>, member: &ParsedShard) -> 
 
 fn reshards(
     objects: &Objects,
-    stream: &str,
+    stream: &DataStream,
     shards: &Shards,
 ) -> Result<OrdMap<ReshardId, Arc<Reshard>>, InvalidObject> {
     let mut reshards = OrdMap::new();
     let mut running = Some(shards.running.clone());
-    for object in objects.reshards_of(stream) {
+    for object in objects.reshards_of(&stream.name_any()) {
         let status = object.status.clone().unwrap_or_default();
         let Some(number) = super::accepted_number(object) else {
             continue;
         };
-        if status.phase == ReshardPhase::Failed {
+        if status.phase == ReshardPhase::Failed || is_restored(object, stream) {
             continue;
         }
         let invalid = || InvalidObject {

@@ -9,7 +9,7 @@ use anabranch_domain::catalog::{
     Account, Consumer, RecentUses, RecordDistribution, Reshard, ReshardKind, ReshardStatus, Shard,
     ShardStatus, Stream, StreamMode, StreamStatus,
 };
-use anabranch_domain::{HashKey, PodName, ShardId, Timestamp};
+use anabranch_domain::{HashKey, PodName, ShardId, StreamName, StreamUid, Timestamp};
 use serde_json::{Value, json};
 
 /// The fields of `DataStream.spec` that the Kinesis API can change.
@@ -94,6 +94,37 @@ pub(crate) fn shard_spec(shard: &Shard) -> Value {
         "created": time(shard.created),
         "replicas": shard.replicas.iter().map(PodName::as_str).collect::<Vec<_>>(),
     })
+}
+
+/// The whole `Shard.spec`. `object` is the name of the `DataStream` object.
+pub(crate) fn new_shard_spec(
+    shard: &Shard,
+    object: &str,
+    stream: &StreamName,
+    stream_uid: StreamUid,
+    pool: &str,
+) -> Value {
+    let mut spec = shard_spec(shard);
+    let parents: Vec<_> = shard.parents().map(|id| id.to_string()).collect();
+    let (start, end) = (shard.range.start(), shard.range.end());
+    for (field, value) in [
+        ("stream", Value::from(object)),
+        ("streamName", Value::from(stream.as_str())),
+        ("streamUid", Value::from(stream_uid.to_string())),
+        ("shardId", Value::from(shard.id.to_string())),
+        ("uid", Value::from(shard.uid.to_string())),
+        // The epoch of the operation that creates the shard. Siblings have the same epoch, so it never changes.
+        ("epoch", Value::from(shard.epoch)),
+        ("parents", Value::from(parents)),
+        ("pool", Value::from(pool)),
+        (
+            "hashKeyRange",
+            json!({ "start": start.to_string(), "end": end.to_string() }),
+        ),
+    ] {
+        spec[field] = value;
+    }
+    spec
 }
 
 /// `Shard.status` without the leader and the voters, which are not part of the catalog.

@@ -8,7 +8,7 @@ use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Reshard, ReshardId, ReshardKind, Shard, Snapshot, Stream,
     StreamStatus,
 };
-use anabranch_domain::{ConsumerArn, ConsumerName, StreamName};
+use anabranch_domain::{ConsumerArn, ConsumerName, StreamName, StreamUid};
 use serde_json::{Value, json};
 
 use super::{NUMBER_ANNOTATION, NewStreamDefaults, account, rendering};
@@ -285,30 +285,9 @@ impl<'a> Planner<'a> {
             (None, Some(new)) => {
                 let object = shard_object(&stream, new);
                 let after = self.streams(name).1;
-                let uid = after.map(|it| it.uid.to_string()).unwrap_or_default();
-                let mut spec = rendering::shard_spec(new);
-                let parents: Vec<_> = new.parents().map(|id| id.to_string()).collect();
-                for (field, value) in [
-                    ("stream", Value::from(stream.clone())),
-                    ("streamName", Value::from(name.as_str())),
-                    ("streamUid", Value::from(uid)),
-                    ("shardId", Value::from(new.id.to_string())),
-                    ("uid", Value::from(new.uid.to_string())),
-                    // The epoch of the operation that creates the shard. Siblings have the same epoch, so it never
-                    // changes.
-                    ("epoch", Value::from(new.epoch)),
-                    ("parents", Value::from(parents)),
-                    ("pool", Value::from(self.names.pool(&stream))),
-                    (
-                        "hashKeyRange",
-                        json!({
-                            "start": new.range.start().to_string(),
-                            "end": new.range.end().to_string(),
-                        }),
-                    ),
-                ] {
-                    spec[field] = value;
-                }
+                let uid = after.map_or(StreamUid::from_bits(0), |it| it.uid);
+                let pool = self.names.pool(&stream);
+                let spec = rendering::new_shard_spec(new, &stream, name, uid, &pool);
                 let verb = Verb::Create(json!({ "spec": spec }));
                 self.push(Kind::Shard, object.clone(), &stream, verb);
                 let status = Some(rendering::shard_status(new));

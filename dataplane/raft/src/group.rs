@@ -6,9 +6,9 @@ use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::Bootstrap;
+use anabranch_domain::{Bootstrap, ReplicaId};
 use anabranch_store::LogError;
-use anabranch_store::entry::EntryBuilder;
+use anabranch_store::entry::{Close, EntryBuilder};
 use futures_util::FutureExt;
 use openraft::raft::ClientWriteResult;
 
@@ -17,7 +17,7 @@ use crate::group_state::GroupState;
 use crate::leadership::Leadership;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::lifecycle::{LeaderState, Lifecycle};
-use crate::membership::MembershipChange;
+use crate::membership::{MembershipChange, forced};
 use crate::read_index::ReadIndex;
 use crate::repair::LogRepair;
 use crate::running::Running;
@@ -60,6 +60,11 @@ impl Group {
     /// Stops the group and deletes all its data.
     pub async fn destroy(&self) -> Result<(), LogError> {
         Lifecycle(&self.0).destroy().await
+    }
+
+    /// Makes `own` the only voter on disk, and closes the shard with `close`. No other group may use the log meanwhile.
+    pub async fn force_leader(self, own: &ReplicaId, close: Option<Close>) -> Result<(), LogError> {
+        forced::force_leader(&self.0, own, close).await
     }
 
     /// Proposes an entry. Calls `respond` once: with the outcome, or with `None` if the group stopped or lost its

@@ -17,6 +17,9 @@ const TRIM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Trims the log of `group` through entry `index`.
 pub(crate) async fn trim_through(group: &GroupState, index: u64) -> Result<(), LogError> {
     let _one_at_a_time = group.lifecycle_lock.lock().await;
+    if group.journal.is_destroyed() {
+        return Err(LogError::Destroyed);
+    }
     let Some(envelope) = group.journal.envelope(index)? else {
         return Ok(());
     };

@@ -36,6 +36,7 @@ mod results;
 mod shard_logs;
 mod shard_ref;
 mod state;
+mod stored_logs;
 mod tuning;
 
 pub use addresses::PodAddresses;
@@ -57,4 +58,5 @@ pub use results::{Appended, ShardSummary, Unread};
 pub use shard_logs::{LogsError, ShardLogs, ShardTarget};
 pub use shard_ref::{OwnedShardRef, ShardRef};
 pub use state::{StateClient, StateError, StateRequest, StateResponse};
+pub use stored_logs::{CatalogEntry, Closing, StoredLog, StoredLogs, VolumeError};
 pub use tuning::ShardTuning;

@@ -168,7 +168,7 @@ impl ShardLogs for RemoteShards {
         Box::pin(async move {
             // A shard without assigned pods has no log to delete.
             for pod in &target.shard.replicas {
-                self.remove(target, pod).await?;
+                self.destroy_on(target, pod, true).await?;
             }
             Ok(())
         })
@@ -372,9 +372,19 @@ impl RemoteShards {
 
     /// Deletes the shard's log from `pod`, which is no longer a replica.
     pub async fn remove(&self, target: ShardTarget<'_>, pod: &PodName) -> Result<(), LogsError> {
+        self.destroy_on(target, pod, false).await
+    }
+
+    async fn destroy_on(
+        &self,
+        target: ShardTarget<'_>,
+        pod: &PodName,
+        is_final: bool,
+    ) -> Result<(), LogsError> {
         let mut client = self.client(pod).map_err(status_error(target))?;
         let request = pb::DestroyRequest {
             uid: target.shard.uid.to_bytes().to_vec().into(),
+            is_final,
         };
         check_refused(
             target,

@@ -12,6 +12,7 @@ mod actor;
 mod admission;
 mod backoff;
 mod batcher;
+mod catalog_copy;
 mod client;
 mod error;
 mod event;
@@ -75,6 +76,7 @@ mod rocks_test;
 #[cfg(test)]
 mod serving_test;
 
+pub use catalog_copy::CatalogCopy;
 pub use error::ControlError;
 pub use handle::ShardHandle;
 pub use limits::ShardLimits;

@@ -4,14 +4,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, We
 use std::time::Duration;
 
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
-use anabranch_domain::{Bootstrap, HighWatermark, InitialState, ShardPhase, ShardUid, Timestamp};
+use anabranch_domain::{
+    Bootstrap, HighWatermark, InitialState, ReplicaId, ShardPhase, ShardUid, Timestamp,
+};
 use anabranch_process::Clock;
 use anabranch_raft::{
     Damage, Directory, FollowerThrottle, Group, GroupSettings, Journal, Peers, RepairOutcome,
     TailCache,
 };
 use anabranch_shard_api::{ReadBatch, Resume};
-use anabranch_store::entry::KeyRing;
+use anabranch_store::entry::{Close, KeyRing};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store};
 
@@ -448,6 +450,27 @@ impl ShardRegistry {
             .unwrap_or_else(PoisonError::into_inner)
             .remove(&uid);
         Ok(())
+    }
+
+    /// Makes `own` the only voter of `shard`, and closes it with `close`. The shard gets a new handle, because the state of
+    /// the old one describes another log. Until then its callers find no log.
+    pub(crate) async fn force_leader(
+        &self,
+        shard: &Arc<ShardHandle>,
+        own: &ReplicaId,
+        close: Option<Close>,
+    ) -> Result<(), LogError> {
+        let (uid, initial_state) = (shard.uid(), shard.journal().initial_state());
+        let bootstrap = Bootstrap::InitialMembers(shard.group().leadership().roles().voters);
+        shard.mark_destroyed();
+        shard.group().end().await;
+        self.shared.group_stopped(uid);
+        let journal = Journal::new(uid, initial_state, self.store.clone(), self.cache.clone());
+        let group = Group::new(journal, self.settings.clone(), bootstrap);
+        let forced = group.force_leader(own, close).await;
+        let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
+        shards.remove(&uid);
+        forced
     }
 
     /// Stops all groups permanently. Called after the last request was accepted. Callers of appends in flight get an

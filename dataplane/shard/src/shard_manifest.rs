@@ -20,11 +20,14 @@ use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
 use bytes::Bytes;
 use prost::Message as _;
 
+use crate::CatalogCopy;
+
 /// The manifest, and the identity of its disk.
 pub struct ShardManifest {
     store: Arc<dyn Store>,
     disk: u128,
     shards: RwLock<HashMap<ShardUid, pb::Shard>>,
+    catalog_copy: CatalogCopy,
 }
 
 const DISK_UID_KEY: &str = "disk-uid";
@@ -56,6 +59,7 @@ impl ShardManifest {
             return Err(error);
         }
         Ok(Self {
+            catalog_copy: CatalogCopy::open(Arc::clone(&store))?,
             store,
             disk,
             shards: RwLock::new(shards),
@@ -76,6 +80,10 @@ impl ShardManifest {
     /// The disk's replica number, derived from its identity.
     pub fn node(&self) -> u64 {
         node_of_disk(self.disk)
+    }
+
+    pub fn catalog_copy(&self) -> &CatalogCopy {
+        &self.catalog_copy
     }
 
     pub fn get(&self, shard: ShardUid) -> Option<pb::Shard> {

@@ -4,6 +4,7 @@
 //! start.
 
 mod access;
+mod catalog_copy;
 mod gateway;
 mod generated_secrets;
 mod options;

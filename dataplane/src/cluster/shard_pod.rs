@@ -35,6 +35,7 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use super::ShardOptions;
+use super::catalog_copy::{copy_catalog, trim_orphaned_logs};
 use crate::closed_store::{ClosedStore, Owner};
 use crate::preflight::check_ports;
 use crate::standalone::assemble::{account, open_and_answer_probes, restore_tables, shard_limits};
@@ -370,6 +371,15 @@ async fn start_background_tasks(
         ends.clone(),
     ));
     tasks.spawn(keeper.run(Arc::clone(&catalog) as _, ends.clone()));
+    let copying = copy_catalog(Arc::clone(&catalog), Arc::clone(manifest));
+    tasks.spawn(ends.clone().run_until_cancelled_owned(copying));
+    tasks.spawn(ends.clone().run_until_cancelled_owned(trim_orphaned_logs(
+        Arc::clone(&catalog),
+        Arc::clone(manifest),
+        Arc::clone(&served.registry),
+        store_metrics.clone(),
+        options.storage.retention_interval,
+    )));
     let is_ours = Arc::clone(manifest);
     tasks.spawn(retention::trim_periodically(
         catalog as Arc<dyn Catalog>,

@@ -58,6 +58,7 @@ fn severity(condition: &Condition) -> Severity {
         | Type::HotKey
         | Type::StorageLow
         | Type::Blocked
+        | Type::RecoveryNeeded
         | Type::DataLost => ConditionStatus::False,
     };
     if condition.status == is_good || is_transient {

@@ -8,6 +8,7 @@ use anabranch_shard_api::Disk;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
+use super::claims::has_volume;
 use super::placement::{Candidate, PodHealth, Volume};
 use crate::resources::set_name;
 
@@ -38,7 +39,7 @@ impl ObservedPods<'_> {
         let phase = self
             .claim(name)
             .and_then(|it| it.status.as_ref()?.phase.as_deref());
-        matches!(phase, Some("Bound" | "Lost"))
+        matches!(phase, Some("Bound" | "Lost")) || self.claim(name).is_some_and(has_volume)
     }
 
     /// Why an unreachable pod will not come back without help. `None` if it can come back, or never existed.

@@ -3,6 +3,7 @@
 
 mod apply;
 mod candidates;
+mod claims;
 mod free_capacity;
 mod metrics;
 mod observe;
@@ -14,6 +15,7 @@ mod rollout;
 mod status;
 mod volumes;
 
+pub use claims::{has_volume, pod_of_claim};
 pub use free_capacity::FreeCapacity;
 pub use metrics::PoolMetrics;
 pub use reconcile::{Conditions, PoolController, PoolTimeouts, reconcile};

@@ -15,6 +15,7 @@ use kube::api::ListParams;
 use kube::core::DeserializeGuard;
 use tracing::warn;
 
+use super::claims::pod_of_claim;
 use super::occupancy::{StreamOccupancy, occupancy};
 use super::placement::{Occupancy, PlacedShard, ShardStage};
 use crate::resources::set_name;
@@ -47,7 +48,7 @@ pub(super) async fn observe(
     let selector = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
     let of_shard_pods = ListParams::default().labels(selector);
     let sets = sets.list(&of_shard_pods).await?;
-    let claims = claims.list(&of_shard_pods).await?;
+    let claims = claims.list(&ListParams::default()).await?;
     let pods = pods.list(&of_shard_pods).await?;
     let observed = all.items.into_iter().filter_map(|guarded| {
         let name = guarded.name_any();
@@ -77,7 +78,7 @@ pub(super) async fn observe(
         });
         let planned = streams.values().map(PoolStream::planned_replicas);
         let is_claim_of_pool =
-            |claim: &&PersistentVolumeClaim| claim.labels().get(POOL) == Some(&name);
+            |claim: &&PersistentVolumeClaim| pod_of_claim(claim, &set_name).is_some();
         let is_pod_of_pool = |pod: &&Pod| pod.labels().get(POOL) == Some(&name);
         Some(ObservedPool {
             set: set.cloned(),

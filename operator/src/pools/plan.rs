@@ -1,7 +1,10 @@
 //! Decides the number of pods, the pods of new shards, and moves. Pure.
 
+use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::{PodName, ShardUid};
+use kube::ResourceExt as _;
 
+use super::claims::{has_volume, pod_of_claim};
 use super::observe::ObservedPool;
 use super::placement::{self, Candidate, MoveCause, PodHealth, Pool, PoolLimits, Sizing};
 
@@ -36,6 +39,22 @@ pub(super) struct Moves {
 pub(super) fn current_pods(observed: &ObservedPool) -> u32 {
     let current_pods = observed.set.as_ref().and_then(|set| set.spec.replicas);
     current_pods.map_or(0, |replicas| u32::try_from(replicas).unwrap_or(0))
+}
+
+/// The pods that let the operator read all volumes, while it has no other way to know what is on them: in a pool that
+/// starts, and in one whose streams have no shards yet. Pods with logs then stay.
+fn pods_for_volumes(observed: &ObservedPool) -> u32 {
+    let has_no_shards = observed.shards.is_empty();
+    let is_starting = observed.set.is_none() && (has_no_shards || observed.pods.is_empty());
+    if !(is_starting || (has_no_shards && observed.streams > 0)) {
+        return 0;
+    }
+    let set = set_name(&observed.pool.name_any());
+    let claims = observed.claims.iter().filter(|claim| has_volume(claim));
+    let pods = claims.filter_map(|claim| pod_of_claim(claim, &set));
+    pods.map(|pod| pod.ordinal().saturating_add(1))
+        .max()
+        .unwrap_or(0)
 }
 
 /// Number of pods to consider: those that exist, that the pool could need, or that have replicas.
@@ -105,7 +124,7 @@ pub(super) fn plan(
             && candidate.health != PodHealth::Lost
     };
     Plan {
-        pods,
+        pods: pods.max(pods_for_volumes(observed)),
         unassigned_shards,
         free_replicas: placement::free_replicas(&pool, limits, sizing),
         moves: Moves {

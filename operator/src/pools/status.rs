@@ -294,6 +294,12 @@ pub(super) fn status(
     let of_shards = under_replicated.filter(|_| of_pods.status != ConditionStatus::True);
     set_condition(of_shards.unwrap_or(of_pods));
     ShardPoolStatus {
+        // The recovery controller writes it.
+        orphaned_logs: observed
+            .pool
+            .status
+            .as_ref()
+            .and_then(|it| it.orphaned_logs.clone()),
         observed_generation: generation,
         conditions,
         pods: plan.pods,

@@ -26,24 +26,37 @@ use super::status::{ObservedHealth, conditions};
 use crate::events::{EventMessage, Severity, condition_events};
 use crate::health::HealthReport;
 use crate::pools::Conditions;
+use crate::recovery::Start;
 use crate::resources::{selector_text, set_name};
 
 const CONCURRENT_REQUESTS: usize = 8;
 /// A pod is unreachable if it does not answer within this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Creates the stream, or adopts the retained records of a deleted one. Returns the decision for the status.
+/// Creates the stream, or adopts the records that the volumes have of it. Returns the decision for the status.
 pub(super) async fn create_or_adopt(
     streams: &StreamController,
     object: &DataStream,
 ) -> anyhow::Result<Decision> {
     let (catalog, name) = (&streams.catalog, object.name_any());
+    let created = match streams.recovery.prepare(object, &pool(object)).await? {
+        Start::Ready(created) => created,
+        Start::Waiting(text) => return Ok(Decision::AwaitAdoption(text)),
+        Start::Refused(text) => return Ok(Decision::CannotAdopt(text)),
+    };
     let retained = catalog.retained_shards(&name)?;
     if retained.is_empty() {
         catalog.initialize_stream(&name, &*streams.entropy).await?;
         return Ok(Decision::Create);
     }
+    let open = retained.iter().filter(|it| !it.shard.status.is_closed());
+    let open: &BTreeSet<_> = &open.map(|it| it.shard.id).collect();
     let checks = retained.into_iter().map(|retained| async move {
+        // The interrupted reshard creates the log of this child if it is missing.
+        let shard = &retained.shard;
+        if shard.opened_at.is_none() && shard.parents().any(|id| open.contains(&id)) {
+            return (retained, LogPresence::Present);
+        }
         let target = ShardTarget {
             stream: &retained.stream,
             shard: &retained.shard,
@@ -70,7 +83,7 @@ pub(super) async fn create_or_adopt(
         Adoption::Refused(text) => Ok(Decision::CannotAdopt(text)),
         Adoption::Ready => {
             let shards = retained.iter().map(|(it, _)| it.shard.uid).collect();
-            match catalog.adopt(&name, &shards).await {
+            match catalog.adopt(&name, &shards, created).await {
                 Ok(()) => {
                     let message = EventMessage {
                         severity: Severity::Normal,
@@ -188,6 +201,7 @@ async fn patch_status(
     for update in report.conditions {
         record(&mut conditions, update, object.metadata.generation, now);
     }
+    streams.recovery.amend(object, &mut conditions, now);
     let previous = object.status.clone().unwrap_or_default();
     let pool = pool(object);
     let mut status = json!({});

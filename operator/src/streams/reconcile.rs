@@ -27,6 +27,7 @@ use crate::events::{EventRecorder, refused_reshard_event};
 use crate::failures::Failures;
 use crate::health::HealthMonitor;
 use crate::pools::Conditions;
+use crate::recovery::RecoveryController;
 use crate::removal::restore_finalizer;
 
 const CONCURRENT_STREAMS: usize = 8;
@@ -44,6 +45,7 @@ pub struct StreamController {
     pub autoscaling_reports: Arc<StatusCache>,
     /// `status.consumerLag`.
     pub consumer_lags: Arc<ConsumerLagStatus>,
+    pub recovery: RecoveryController,
     pub events: EventRecorder,
     pub failures: Arc<Failures>,
     pub apply_cache: ApplyCache,
@@ -82,6 +84,7 @@ pub async fn reconcile(
     streams: &StreamController,
     pools: Option<&Conditions>,
 ) -> ReconciledStreams {
+    streams.recovery.reconcile().await;
     let (objects, pending) = (
         streams.catalog.data_streams(),
         streams.catalog.pending_reshards(),

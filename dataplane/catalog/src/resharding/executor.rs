@@ -9,7 +9,7 @@ use anabranch_domain::catalog::{
 };
 use anabranch_domain::quota::OPEN_SHARDS_MAX;
 use anabranch_domain::reshard::{Operation, ShardFacts, Step, next_steps};
-use anabranch_domain::{ShardId, ShardUid, StreamName, StreamUid, Timestamp};
+use anabranch_domain::{ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Timestamp};
 use anabranch_process::Entropy;
 use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
 use anabranch_store::{StoreError, failpoints as store_failpoints};
@@ -195,6 +195,8 @@ impl Executor {
         operations: Vec<Operation>,
     ) -> Result<(), ReshardError> {
         pass(failpoints::BEFORE_BEGIN)?;
+        let parents = operations.iter().flat_map(Operation::parents);
+        try_join_all(parents.map(|id| self.require_open_log(round.stream, id))).await?;
         let new = |operation: Operation| NewOperation {
             child_uids: (0..operation.child_count())
                 .map(|_| ShardUid::from_bits(self.entropy.random_u128()))
@@ -208,6 +210,23 @@ impl Executor {
             operations: operations.into_iter().map(new).collect(),
         };
         self.commit(change.into()).await
+    }
+
+    /// The catalog of a cluster can be older than the logs, after a restore of etcd. A second split of a closed shard would
+    /// give the IDs of its children to other shards.
+    async fn require_open_log(&self, stream: &Stream, id: ShardId) -> Result<(), ReshardError> {
+        let shard = find_shard(stream, id)?;
+        // A single server stores its catalog with its logs.
+        if shard.replicas.is_empty() {
+            return Ok(());
+        }
+        let facts = self.logs.facts(ShardTarget::of(stream, shard)).await;
+        match facts.map_err(ReshardError::Logs)? {
+            Some(facts) if facts.phase == ShardPhase::Closed => {
+                Err(ReshardError::Logs(LogsError::StaleEpoch))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn finish(

@@ -6,6 +6,7 @@
 //! consensus, so any two majorities overlap at every moment.
 
 pub(crate) mod encoding;
+pub(crate) mod forced;
 pub(crate) mod joining;
 
 use std::collections::BTreeSet;

@@ -4,6 +4,7 @@
 //! describes its shard.
 
 mod appends;
+mod recovery;
 mod refusals;
 mod replica_facts;
 
@@ -27,7 +28,7 @@ use futures_util::stream::BoxStream;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
-use tracing::{info, warn};
+use tracing::info;
 
 use super::ControlError;
 use crate::local_shards::ServedShards;
@@ -445,26 +446,26 @@ impl ShardService for ShardServer {
         Ok(Response::new(response))
     }
 
-    /// Deletes the log before the manifest entry. If the pod dies in between, it still knows that there is a log to
-    /// delete.
     async fn destroy(
         &self,
         request: Request<pb::DestroyRequest>,
     ) -> RpcResult<pb::DestroyResponse> {
-        let uid = messages::uid_from(&request.into_inner().uid).map_err(malformed)?;
-        let destroyed = match self.served.registry.destroy(uid).await {
-            Ok(()) => self.manifest.remove(uid).await.map_err(LogError::from),
-            Err(failed) => Err(failed),
-        };
-        if let Err(failed) = &destroyed {
-            warn!(shard = %uid, %failed, "failed to delete shard");
-        }
-        self.served.remove_deleted(&HashSet::from([uid]));
-        Ok(Response::new(pb::DestroyResponse {
-            refused: destroyed
-                .err()
-                .map(|failed| refused(Reason::Failed, failed)),
-        }))
+        let refused = self.delete_log(request.get_ref()).await;
+        let refused = refused.map_err(malformed)?;
+        Ok(Response::new(pb::DestroyResponse { refused }))
+    }
+
+    async fn list_logs(&self, _: Request<pb::ListLogsRequest>) -> RpcResult<pb::ListLogsResponse> {
+        Ok(Response::new(self.stored_logs().await.map_err(malformed)?))
+    }
+
+    async fn force_leader(
+        &self,
+        request: Request<pb::ForceLeaderRequest>,
+    ) -> RpcResult<pb::ControlResponse> {
+        let refused = self.become_only_voter(request.get_ref()).await;
+        let refused = refused.map_err(malformed)?;
+        Ok(Response::new(pb::ControlResponse { refused }))
     }
 
     async fn loads(&self, request: Request<pb::LoadsRequest>) -> RpcResult<pb::LoadsResponse> {

@@ -1,0 +1,222 @@
+//! Writes the `Shard` objects that the operator has rebuilt from the volumes, and tells restored `Reshard` objects from
+//! new ones (ADR 19).
+
+use std::collections::{BTreeMap, HashSet};
+
+use anabranch_catalog::CatalogError;
+use anabranch_crds::reshard::ReshardPhase;
+use anabranch_crds::{DataStream, Reshard, Shard as ShardObject, labels};
+use anabranch_domain::catalog::Shard;
+use anabranch_domain::{ShardUid, StreamName, StreamUid, Timestamp};
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use super::{KnownNames, KubernetesCatalog, View, accepted_number, projection, rendering};
+use crate::adopt_orphans::is_created_for;
+use crate::client::Planned;
+use crate::merge_patch::merge_patch;
+use crate::writes::{Kind, Names as _, Verb, Write, shard_object};
+
+/// Velero puts this label on everything that it restores.
+const VELERO_LABEL: &str = "velero.io/restore-name";
+
+/// What the `Shard` objects of one `DataStream` object say, each by itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ShardObjects {
+    pub stream_uid: Option<StreamUid>,
+    /// A shard is `Closed` or `Creating`: the other states follow from several objects.
+    pub shards: Vec<Shard>,
+    /// Whether they were created for this object, as a new stream.
+    pub are_own: bool,
+}
+
+/// The stream that a `Shard` object belongs to, among those that have had its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardOrigin {
+    pub shard: ShardUid,
+    pub stream: StreamUid,
+    pub created: Timestamp,
+}
+
+impl KubernetesCatalog {
+    /// `None` if an object is invalid, or if they belong to several streams.
+    pub fn shard_objects(&self, object: &DataStream) -> Option<ShardObjects> {
+        shard_objects(&self.shared.view(), object)
+    }
+
+    /// The shards that an existing `DataStream` uses or is creating. All other logs are orphaned.
+    pub fn shards_in_use(&self) -> HashSet<ShardUid> {
+        let view = self.shared.view();
+        let used = view.objects.shards.values();
+        let used = used.filter(|shard| is_in_use(&view, shard));
+        used.filter_map(|it| it.spec.uid.parse().ok()).collect()
+    }
+
+    /// All `Shard` objects, by stream name.
+    pub fn shard_origins(&self) -> BTreeMap<String, Vec<ShardOrigin>> {
+        let mut origins = BTreeMap::<_, Vec<_>>::new();
+        for ShardObject { spec, .. } in self.shared.view().objects.shards.values() {
+            if let (Ok(shard), Ok(stream)) = (spec.uid.parse(), spec.stream_uid.parse()) {
+                let of_stream = origins.entry(spec.stream_name.clone()).or_default();
+                of_stream.push(ShardOrigin {
+                    shard,
+                    stream,
+                    created: projection::time(spec.created),
+                });
+            }
+        }
+        origins
+    }
+
+    /// Whether the objects of the stream do not cover all hash keys.
+    pub fn is_inconsistent(&self, stream: &StreamName) -> bool {
+        self.shared.view().inconsistent.contains(stream)
+    }
+
+    /// Changes the `Shard` objects of `object` from `before` to `shards`. Returns false if they are not `before` any more.
+    /// [`Self::adopt`] completes the recovery.
+    pub async fn recover_shards(
+        &self,
+        object: &DataStream,
+        before: &ShardObjects,
+        (stream, uid): (&StreamName, StreamUid),
+        shards: &[Shard],
+    ) -> Result<bool, CatalogError> {
+        let _guard = self.shared.write_lock.lock().await;
+        let planned = {
+            let view = self.shared.view();
+            if shard_objects(&view, object).as_ref() != Some(before) {
+                return Ok(false);
+            }
+            let name = object.name_any();
+            let pool = KnownNames::of(&view, &self.shared.config).pool(&name);
+            let spec = |shard: &Shard| rendering::new_shard_spec(shard, &name, stream, uid, &pool);
+            let mut writes = outdated_reshards(&view, object);
+            writes.extend(shard_writes(&name, &before.shards, shards, spec));
+            Planned::on(&view.objects, writes)
+        };
+        let written = self.shared.execute(planned).await;
+        let is_complete = written.is_ok();
+        Self::ignore_conflict(written).map(|()| is_complete)
+    }
+
+    /// Deletes the `Shard` objects of the stream `uid` that no `DataStream` uses.
+    pub async fn delete_retained_shards(&self, uid: StreamUid) -> Result<(), CatalogError> {
+        let _guard = self.shared.write_lock.lock().await;
+        let planned = {
+            let (view, uid) = (self.shared.view(), uid.to_string());
+            let shards = view.objects.shards.values();
+            let shards = shards.filter(|it| it.spec.stream_uid == uid && !is_in_use(&view, it));
+            let writes = shards.map(|it| deletion(Kind::Shard, it.name_any(), &it.spec.stream));
+            Planned::on(&view.objects, writes.collect())
+        };
+        Self::ignore_conflict(self.shared.execute(planned).await)
+    }
+}
+
+fn is_in_use(view: &View, shard: &ShardObject) -> bool {
+    let object = view.objects.streams.get(&shard.spec.stream);
+    object.is_some_and(|it| view.is_initialized(&shard.spec.stream) || is_created_for(shard, it))
+}
+
+fn shard_objects(view: &View, object: &DataStream) -> Option<ShardObjects> {
+    let mut found = ShardObjects::default();
+    for shard in view.objects.shards_of(&object.name_any()) {
+        let uid = shard.spec.stream_uid.parse().ok()?;
+        if *found.stream_uid.get_or_insert(uid) != uid {
+            return None;
+        }
+        found.are_own |= is_created_for(shard, object);
+        found.shards.push(projection::stored_shard(shard).ok()?);
+    }
+    found.shards.sort_by_key(|shard| shard.id);
+    Some(found)
+}
+
+/// Shards are closed last, and children before their parents. So readers never see a closed shard as open.
+fn shard_writes(
+    stream: &str,
+    before: &[Shard],
+    after: &[Shard],
+    new_spec: impl Fn(&Shard) -> serde_json::Value,
+) -> Vec<Write> {
+    let write = |shard: &Shard, verb| Write {
+        kind: Kind::Shard,
+        name: shard_object(stream, shard),
+        stream: stream.to_owned(),
+        verb,
+    };
+    let kept: HashSet<_> = after.iter().map(|shard| shard.uid).collect();
+    let gone = before.iter().filter(|shard| !kept.contains(&shard.uid));
+    let mut writes: Vec<_> = gone.map(|shard| write(shard, Verb::Delete)).collect();
+    let before: BTreeMap<_, _> = before.iter().map(|shard| (shard.uid, shard)).collect();
+    let mut statuses = Vec::new();
+    for shard in after {
+        let old = before.get(&shard.uid);
+        if let Some(old) = old {
+            let spec = merge_patch(&rendering::shard_spec(old), &rendering::shard_spec(shard));
+            writes.extend(spec.map(|spec| write(shard, Verb::Patch(json!({ "spec": spec })))));
+        } else {
+            // Not the UID of the `DataStream`, or the shard would count as one of an interrupted creation.
+            let metadata = json!({ "annotations": { labels::MADE_FOR: "recovery" } });
+            let object = json!({ "metadata": metadata, "spec": new_spec(shard) });
+            writes.push(write(shard, Verb::Create(object)));
+        }
+        let times = |it: &Shard| (it.opened_at, it.closed_at());
+        if old.is_none_or(|old| times(old) != times(shard)) {
+            let status = json!({ "status": rendering::shard_status(shard) });
+            statuses.push(write(shard, Verb::PatchStatus(status)));
+        }
+    }
+    writes.extend(statuses.into_iter().rev());
+    writes
+}
+
+/// Whether a `Reshard` comes from a backup that has dropped its status. It may be complete, and must not be repeated.
+pub(crate) fn is_restored(reshard: &Reshard, stream: &DataStream) -> bool {
+    let stream_uid = stream.metadata.uid.as_ref();
+    let accepted_for = reshard.annotations().get(labels::MADE_FOR);
+    let mut owners = reshard.owner_references().iter();
+    // Gateways and the operator give their reshards the label together with the owner.
+    let has_lost_owner = accepted_number(reshard).is_some()
+        && reshard.labels().contains_key(labels::STREAM)
+        && !owners.any(|owner| Some(&owner.uid) == stream_uid);
+    reshard.status.is_none()
+        && (has_lost_owner
+            || accepted_for.is_some_and(|uid| Some(uid) != stream_uid)
+            || reshard.labels().contains_key(VELERO_LABEL))
+}
+
+/// Deletes the restored reshards that have a number. A new reshard needs their names.
+pub(crate) fn restored_reshards(view: &View, object: &DataStream) -> Vec<Write> {
+    reshard_deletions(view, object, |reshard| is_restored(reshard, object))
+}
+
+/// Deletes all accepted reshards that are not complete. They were planned for other shards, or for a deleted stream.
+pub(crate) fn outdated_reshards(view: &View, object: &DataStream) -> Vec<Write> {
+    reshard_deletions(view, object, |reshard| {
+        let phase = reshard.status.as_ref().map(|status| status.phase);
+        !matches!(phase, Some(ReshardPhase::Done | ReshardPhase::Failed))
+    })
+}
+
+fn reshard_deletions(
+    view: &View,
+    object: &DataStream,
+    is_chosen: impl Fn(&Reshard) -> bool,
+) -> Vec<Write> {
+    let stream = object.name_any();
+    let reshards = view.objects.reshards_of(&stream);
+    let chosen = reshards.filter(|it| accepted_number(it).is_some() && is_chosen(it));
+    let deletions = chosen.map(|it| deletion(Kind::Reshard, it.name_any(), &stream));
+    deletions.collect()
+}
+
+fn deletion(kind: Kind, name: String, stream: &str) -> Write {
+    Write {
+        kind,
+        name,
+        stream: stream.to_owned(),
+        verb: Verb::Delete,
+    }
+}

@@ -1,0 +1,76 @@
+//! Tells apart the logs of streams that have had the same name one after the other. Pure.
+
+use std::collections::{BTreeMap, HashMap};
+
+use anabranch_catalog_kube::ShardOrigin;
+use anabranch_domain::{StreamUid, Timestamp};
+use anabranch_shard_api::{CatalogEntry, StoredLog};
+
+/// The logs of one stream, from its creation to its deletion.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Incarnation<'a> {
+    /// The UID of its oldest shard, if neither a volume nor an object knows that of the stream.
+    pub(super) uid: StreamUid,
+    pub(super) logs: Vec<&'a StoredLog>,
+}
+
+impl Incarnation<'_> {
+    pub(super) fn entries(&self) -> impl Iterator<Item = &CatalogEntry> {
+        self.logs.iter().filter_map(|log| log.entry.as_ref())
+    }
+
+    /// `None` if no log ever had a record.
+    pub(super) fn last_write(&self) -> Option<Timestamp> {
+        let written = self.logs.iter().filter(|it| it.summary.next_ordinal > 0);
+        written.map(|log| log.summary.last_arrival).max()
+    }
+
+    /// False for what an interrupted creation has left.
+    pub(super) fn was_used(&self) -> bool {
+        self.entries().next().is_some() || self.last_write().is_some()
+    }
+}
+
+/// Groups `logs`, which have the same stream name, oldest stream first. `origins` are the `Shard` objects with that name.
+///
+/// Volumes of earlier releases do not name the stream's UID. But the first shards of a stream have one creation time, and
+/// all its other shards are created before the next stream.
+pub(super) fn incarnations<'a>(
+    logs: impl IntoIterator<Item = &'a StoredLog>,
+    origins: &[ShardOrigin],
+) -> Vec<Incarnation<'a>> {
+    let mut logs: Vec<_> = logs.into_iter().collect();
+    logs.sort_by_key(|log| (log.created, log.uid));
+    let stored = logs.iter().filter_map(|log| {
+        log.entry.as_ref().map(|entry| ShardOrigin {
+            shard: log.uid,
+            stream: entry.stream_uid,
+            created: log.created,
+        })
+    });
+    let mut stream_of = HashMap::new();
+    let mut starts = BTreeMap::<StreamUid, Timestamp>::new();
+    for origin in stored.chain(origins.iter().copied()) {
+        stream_of.insert(origin.shard, origin.stream);
+        let start = starts.entry(origin.stream).or_insert(origin.created);
+        *start = origin.created.min(*start);
+    }
+    let mut groups = BTreeMap::<StreamUid, Vec<&StoredLog>>::new();
+    for log in logs {
+        let uid = *stream_of.entry(log.uid).or_insert_with(|| {
+            let fits =
+                |start: Timestamp| start == log.created || (log.is_child && start < log.created);
+            let fitting = starts.iter().filter(|(_, start)| fits(**start));
+            let latest = fitting.max_by_key(|(_, start)| **start);
+            latest.map_or(StreamUid::from_bits(log.uid.to_bits()), |(uid, _)| *uid)
+        });
+        starts.entry(uid).or_insert(log.created);
+        groups.entry(uid).or_default().push(log);
+    }
+    let groups = groups.into_iter();
+    let mut all: Vec<_> = groups
+        .map(|(uid, logs)| Incarnation { uid, logs })
+        .collect();
+    all.sort_by_key(|it| starts.get(&it.uid).copied());
+    all
+}

@@ -1,0 +1,387 @@
+//! Rebuilds the shards of a stream from its logs and from the `Shard` objects that are left. Pure.
+//!
+//! The logs decide which shards exist and which are closed. Objects and catalog entries add the exact times. Without
+//! them, a time is the earliest one that the logs allow.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::fmt;
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Shard, ShardStatus};
+use anabranch_domain::{
+    HashKeyRange, PodName, SequenceNumber, ShardId, ShardPhase, ShardUid, Timestamp,
+};
+use anabranch_shard_api::{CatalogEntry, StoredLog};
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Sources<'a> {
+    /// `Closed` or `Creating`, as their status says.
+    pub(super) objects: &'a [Shard],
+    /// All replicas that were found, without those of deleted shards.
+    pub(super) logs: &'a [&'a StoredLog],
+    pub(super) deleted: &'a HashSet<ShardUid>,
+    /// Shards that were closed before this time have expired.
+    pub(super) horizon: Timestamp,
+    /// Whether a shard without an object may come back from less than a majority of its replicas.
+    pub(super) accepts_minority: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Lineage {
+    /// By ID.
+    pub(super) shards: Vec<Shard>,
+    /// Child shards whose creation time, a part of their sequence numbers, no source has recorded.
+    pub(super) estimated: Vec<ShardId>,
+}
+
+/// Why the logs are no complete stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Gap {
+    Ambiguous(ShardId),
+    /// These may be replicas that were away when their stream was deleted.
+    Minority(ShardId),
+    MissingChildren(ShardId),
+    MissingHashKeys,
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ambiguous(id) => write!(f, "two different logs are {id}"),
+            Self::Minority(id) => write!(f, "only a minority of the replicas of {id} is left"),
+            Self::MissingChildren(id) => write!(f, "children of {id} are missing"),
+            Self::MissingHashKeys => f.write_str("the open shards do not cover all hash keys"),
+        }
+    }
+}
+
+/// All that is known about one shard.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+struct Member<'a> {
+    shard: Shard,
+    has_object: bool,
+    /// The replica that has applied most.
+    log: Option<&'a StoredLog>,
+    has_majority: bool,
+    is_child: bool,
+    is_opened: bool,
+}
+
+type Members<'a> = BTreeMap<ShardId, Member<'a>>;
+
+impl Member<'_> {
+    fn is_log_closed(&self) -> bool {
+        self.log
+            .is_some_and(|log| log.summary.phase == ShardPhase::Closed)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.shard.status.is_closed()
+    }
+
+    /// When the log was closed.
+    fn log_end(&self) -> Option<Timestamp> {
+        let closed = self.log.filter(|_| self.is_log_closed());
+        closed.map(|log| log.summary.last_arrival)
+    }
+}
+
+pub(super) fn rebuild(sources: Sources<'_>) -> Result<Lineage, Gap> {
+    let mut members = members(sources)?;
+    link_parents(&mut members);
+    // An interrupted split leaves empty children that nothing refers to.
+    let closed = members.values().filter(|it| it.is_log_closed());
+    let closed: BTreeSet<_> = closed.map(|it| it.shard.id).collect();
+    members.retain(|_, it| {
+        it.is_opened || it.has_object || it.shard.parents().any(|id| closed.contains(&id))
+    });
+    let estimated = set_creation_times(&mut members);
+    close_parents(&mut members)?;
+    let is_leftover =
+        |it: &Member<'_>| !(it.has_object || it.has_majority || sources.accepts_minority);
+    members.retain(|_, it| {
+        let Some(closed_at) = it.shard.closed_at() else {
+            return true;
+        };
+        let has_expired = closed_at < sources.horizon || sources.deleted.contains(&it.shard.uid);
+        !(is_leftover(it) || (it.log.is_none() && has_expired))
+    });
+    if let Some(member) = members.values().find(|it| is_leftover(it)) {
+        return Err(Gap::Minority(member.shard.id));
+    }
+    check_coverage(&members)?;
+    let estimated = estimated.into_iter().filter(|id| members.contains_key(id));
+    let estimated = estimated.collect();
+    let shards = members.into_values().map(
+        |Member {
+             mut shard,
+             is_opened,
+             ..
+         }| {
+            if is_opened {
+                shard.opened_at.get_or_insert(second_before(shard.created));
+                if !shard.status.is_closed() {
+                    shard.status = ShardStatus::Open;
+                }
+            }
+            shard
+        },
+    );
+    Ok(Lineage {
+        shards: shards.collect(),
+        estimated,
+    })
+}
+
+/// A child is created in the second after its parents have closed.
+fn second_before(created: Timestamp) -> Timestamp {
+    created.minus(Duration::from_secs(1))
+}
+
+fn members(sources: Sources<'_>) -> Result<Members<'_>, Gap> {
+    let mut by_uid = BTreeMap::<ShardUid, (Option<&Shard>, Vec<&StoredLog>)>::new();
+    for object in sources.objects {
+        by_uid.entry(object.uid).or_default().0 = Some(object);
+    }
+    for log in sources.logs {
+        by_uid.entry(log.uid).or_default().1.push(log);
+    }
+    let mut members = Members::new();
+    for new in by_uid
+        .values()
+        .filter_map(|(object, logs)| member(*object, logs))
+    {
+        let rank = |it: &Member<'_>| (it.is_opened, it.has_object, it.shard.created);
+        match members.get(&new.shard.id) {
+            Some(other) if other.is_opened && new.is_opened => {
+                return Err(Gap::Ambiguous(new.shard.id));
+            }
+            Some(other) if rank(other) > rank(&new) => {}
+            _ => {
+                members.insert(new.shard.id, new);
+            }
+        }
+    }
+    Ok(members)
+}
+
+fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'a>> {
+    let progress = |it: &&StoredLog| (it.summary.phase.code(), it.summary.next_ordinal);
+    let log = logs.iter().copied().max_by_key(progress);
+    let entries = logs.iter().filter_map(|log| log.entry.as_ref());
+    // Releases differ in what they know of expired parents.
+    let entry = entries.max_by_key(|entry| (entry.created, entry.parents.len()));
+    let mut shard = match object {
+        Some(object) => object.clone(),
+        None => shard_of(log?, entry),
+    };
+    if !shard.status.is_closed() {
+        let times = logs.iter().map(|log| log.created);
+        let times = times.chain(entry.map(|entry| entry.created));
+        shard.created = times.fold(shard.created, Timestamp::max);
+    }
+    shard.opened_at = shard.opened_at.or(entry.map(|entry| entry.opened_at));
+    let with_voters = logs.iter().filter(|log| !log.voters.is_empty());
+    let newest = with_voters.max_by_key(|log| log.last_entry);
+    let has_majority = match newest {
+        Some(newest) => {
+            let present = logs.iter().filter(|it| newest.voters.contains(&it.holder));
+            present.count() * 2 > newest.voters.len()
+        }
+        // Release 31664f8 does not store the pod of an only voter.
+        None => logs.iter().any(|log| !log.has_joined),
+    };
+    let is_held = |pod: &PodName| logs.iter().any(|log| log.holder.pod == *pod);
+    if !logs.is_empty() && !shard.replicas.iter().any(is_held) {
+        shard.replicas = match newest {
+            Some(newest) => newest.voters.iter().map(|it| it.pod.clone()).collect(),
+            None => logs.iter().map(|log| log.holder.pod.clone()).collect(),
+        };
+        shard.replicas.sort_by_key(PodName::ordinal);
+        shard.replicas.dedup();
+        // The first pod leads.
+        let first = shard.id.index() as usize % shard.replicas.len();
+        shard.replicas.rotate_left(first);
+    }
+    let is_child = shard.parent.is_some() || logs.iter().any(|log| log.is_child);
+    let is_active = log.is_some_and(|it| it.summary.phase != ShardPhase::AwaitingActivation);
+    Some(Member {
+        has_object: object.is_some(),
+        is_opened: !is_child || is_active || shard.opened_at.is_some(),
+        log,
+        has_majority,
+        is_child,
+        shard,
+    })
+}
+
+fn shard_of(log: &StoredLog, entry: Option<&CatalogEntry>) -> Shard {
+    let parents = entry.map_or(&[][..], |entry| &entry.parents);
+    Shard {
+        id: log.id,
+        uid: log.uid,
+        created: log.created,
+        opened_at: None,
+        range: log.range,
+        parent: parents.first().copied(),
+        adjacent_parent: parents.get(1).copied(),
+        status: ShardStatus::Creating,
+        epoch: entry.map_or(log.summary.epoch, |entry| entry.epoch),
+        replicas: Vec::new(),
+    }
+}
+
+/// Finds the parents that no source names: a closed log lists its children.
+fn link_parents(members: &mut Members<'_>) {
+    let mut listed_by = BTreeMap::new();
+    for parent in members.values().filter(|it| it.is_log_closed()) {
+        if let Some(log) = parent.log {
+            let named = (parent.shard.id, parent.shard.range, log.summary.epoch);
+            listed_by.extend(log.summary.children.iter().map(|child| (*child, named)));
+        }
+    }
+    for (id, (parent, range, epoch)) in listed_by {
+        let unlinked = |it: &&Member<'_>| !it.has_object && it.shard.parent.is_none();
+        let Some(child) = members.get(&id).filter(unlinked) else {
+            continue;
+        };
+        let whole = child.shard.range;
+        let parents = if range.contains(whole.start()) && range.contains(whole.end()) {
+            Some((parent, None))
+        } else {
+            // A merge. Its other parent may not be closed yet.
+            members.range(..id).rev().find_map(|(other, it)| {
+                let before =
+                    (it.shard.range.join(range) == Some(whole)).then_some((*other, Some(parent)));
+                before
+                    .or((range.join(it.shard.range) == Some(whole))
+                        .then_some((parent, Some(*other))))
+            })
+        };
+        if let (Some(child), Some((first, second))) = (members.get_mut(&id), parents) {
+            (child.shard.parent, child.shard.adjacent_parent) = (Some(first), second);
+            child.shard.epoch = epoch;
+        }
+    }
+}
+
+/// The catalog sets the creation time of a child again when it opens. Returns the shards for which that time is unknown.
+fn set_creation_times(members: &mut Members<'_>) -> Vec<ShardId> {
+    let is_unknown = |it: &&Member<'_>| {
+        it.is_child && it.is_opened && it.shard.opened_at.is_none() && !it.is_closed()
+    };
+    let unknown: Vec<_> = members
+        .values()
+        .filter(is_unknown)
+        .map(|it| it.shard.id)
+        .collect();
+    // The catalog opens siblings together, after the last of them is activated.
+    let mut activations = BTreeMap::new();
+    let operation = |it: &Shard| it.parent.unwrap_or(it.id);
+    for member in members.values() {
+        let last = activations.entry(operation(&member.shard)).or_insert(None);
+        *last = member.log.and_then(|log| log.activated_at).max(*last);
+    }
+    for id in &unknown {
+        let shard = &members[id].shard;
+        let parents = shard.parents().filter_map(|id| members.get(&id));
+        let ends = parents.flat_map(|it| it.log_end().into_iter().chain([it.shard.created]));
+        let end = ends.chain(activations[&operation(shard)]).max();
+        if let (Some(end), Some(child)) = (end, members.get_mut(id)) {
+            let after = Timestamp::from_secs(end.as_secs() + 1);
+            child.shard.created = child.shard.created.max(after);
+        }
+    }
+    unknown
+        .into_iter()
+        .filter(|id| !members[id].has_object)
+        .collect()
+}
+
+fn children_by_parent<'a>(members: &'a Members<'a>) -> BTreeMap<ShardId, Vec<&'a Member<'a>>> {
+    let mut children = BTreeMap::<_, Vec<_>>::new();
+    for member in members.values() {
+        for parent in member.shard.parents() {
+            children.entry(parent).or_default().push(member);
+        }
+    }
+    children
+}
+
+/// Closes the shards that others have replaced. The other parents are those of a reshard that has to continue.
+fn close_parents(members: &mut Members<'_>) -> Result<(), Gap> {
+    let children = children_by_parent(members);
+    let mut closings = Vec::new();
+    for (id, member) in members.iter().filter(|(_, it)| !it.is_closed()) {
+        if member.has_majority && !member.is_log_closed() {
+            continue;
+        }
+        let successors: Vec<&Member<'_>> = match children.get(id) {
+            Some(children) if children.iter().all(|it| it.is_opened) => children.clone(),
+            Some(_) => continue,
+            // Its children have expired too.
+            None => {
+                let (own, later) = (member.shard.range, members.range(*id..).skip(1));
+                let overlaps =
+                    |it: HashKeyRange| it.start() <= own.end() && own.start() <= it.end();
+                let later = later.map(|(_, it)| it);
+                later
+                    .filter(|it| it.is_opened && overlaps(it.shard.range))
+                    .collect()
+            }
+        };
+        let openings = successors.iter().map(|it| {
+            let recorded = it.shard.opened_at.or(member.log_end());
+            recorded.unwrap_or(second_before(it.shard.created))
+        });
+        match openings.min() {
+            Some(closed_at) => closings.push((*id, closed_at)),
+            None if member.is_log_closed() => return Err(Gap::MissingChildren(*id)),
+            None => {}
+        }
+    }
+    for (id, closed_at) in closings {
+        if let Some(Member { shard, .. }) = members.get_mut(&id) {
+            let ending = SequenceNumber::ending(shard.created, id, closed_at);
+            shard.status = ShardStatus::Closed { ending, closed_at };
+        }
+    }
+    Ok(())
+}
+
+/// The catalog rejects a stream with a gap, and deletes children whose siblings are missing.
+fn check_coverage(members: &Members<'_>) -> Result<(), Gap> {
+    let children = children_by_parent(members);
+    let awaits_parents = |it: &Member<'_>| {
+        let mut parents = it.shard.parents().filter_map(|id| members.get(&id));
+        parents.any(|parent| !parent.is_closed())
+    };
+    let mut routable = Vec::new();
+    for (id, member) in members {
+        let mut children = children.get(id).cloned().unwrap_or_default();
+        children.sort_by_key(|child| child.shard.range.start());
+        let mut ranges = children.iter().map(|child| child.shard.range);
+        let joined = ranges
+            .next()
+            .and_then(|first| ranges.try_fold(first, HashKeyRange::join));
+        let own = member.shard.range;
+        let is_covered =
+            joined.is_some_and(|it| it.contains(own.start()) && it.contains(own.end()));
+        let has_begun = member.is_log_closed() || children.iter().any(|child| child.is_opened);
+        if has_begun && !children.is_empty() && !is_covered {
+            return Err(Gap::MissingChildren(*id));
+        }
+        let is_routable = if member.is_closed() {
+            children.iter().any(|child| awaits_parents(child))
+        } else {
+            !awaits_parents(member)
+        };
+        routable.extend(is_routable.then_some(own));
+    }
+    routable.sort_by_key(|range| range.start());
+    if HashKeyRange::cover_all_keys(routable) {
+        Ok(())
+    } else {
+        Err(Gap::MissingHashKeys)
+    }
+}

@@ -1,0 +1,146 @@
+//! Finds the shards whose majority is lost for good, and the next step of their forced recovery. Pure.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+
+use anabranch_crds::Time;
+use anabranch_domain::catalog::{ReshardKind, Shard, ShardStatus, Stream};
+use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
+use anabranch_domain::{HashKey, ReplicaId, ShardPhase, ShardUid};
+use anabranch_shard_api::{Closing, StoredLog};
+
+use super::observe::Volumes;
+
+/// The trigger of the reshards that replace recovered shards.
+pub(super) const TRIGGER: &str = "ForcedRecovery";
+const NAMED_MAX: usize = 4;
+const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
+
+/// A shard that can never elect a leader again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LostMajority<'a> {
+    pub(super) shard: &'a Shard,
+    /// The remaining voter with the longest log.
+    pub(super) survivor: &'a StoredLog,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Step<'a> {
+    Force(Vec<(LostMajority<'a>, Option<Closing>)>),
+    /// Start a reshard that adds and removes these boundaries.
+    Reshard {
+        added: Vec<HashKey>,
+        removed: Vec<HashKey>,
+    },
+    /// A reshard is running, or a pod does not answer.
+    Wait,
+    Done,
+}
+
+/// A voter is lost only if its pod answers without its log. Nothing is decided while the pod of a voter is silent: it may
+/// have records that the others lack.
+pub(super) fn lost_majorities<'a>(
+    stream: &'a Stream,
+    volumes: &'a Volumes,
+) -> Vec<LostMajority<'a>> {
+    let mut replicas = BTreeMap::<ShardUid, Vec<&StoredLog>>::new();
+    for log in volumes.logs_of(&stream.name) {
+        replicas.entry(log.uid).or_default().push(log);
+    }
+    let lost = stream.shards.values().filter_map(|shard| {
+        let logs = replicas.get(&shard.uid)?;
+        let voting = logs.iter().filter(|log| log.voters.contains(&log.holder));
+        let survivor = *voting.max_by_key(|log| log.last_entry)?;
+        let answers = |voter: &ReplicaId| volumes.by_pod.contains_key(&voter.pod);
+        let left = logs
+            .iter()
+            .filter(|it| survivor.voters.contains(&it.holder));
+        // The reshard creates such a log again by itself.
+        let is_unused = shard.status == ShardStatus::Creating
+            && survivor.summary.phase == ShardPhase::AwaitingActivation;
+        let is_lost =
+            left.count() * 2 <= survivor.voters.len() && survivor.voters.iter().all(answers);
+        (is_lost && !is_unused).then_some(LostMajority { shard, survivor })
+    });
+    lost.collect()
+}
+
+/// An open shard is split first, so that its log can be closed in the same write that lets it lead. Its children are then
+/// merged again.
+pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a> {
+    let (mut forced, mut open) = (Vec::new(), Vec::new());
+    for lost in lost_majorities(stream, volumes) {
+        match lost.shard.status {
+            // No client has a position in these.
+            _ if stream.name.is_internal() => forced.push((lost, None)),
+            ShardStatus::Creating => forced.push((lost, None)),
+            ShardStatus::Open => open.push(lost.shard),
+            ShardStatus::Sealing | ShardStatus::Closed { .. } => {
+                forced.push((lost, Some(closing(stream, lost.shard))));
+            }
+        }
+    }
+    if !forced.is_empty() {
+        return Step::Force(forced);
+    }
+    if stream.running_reshard().is_some() {
+        return Step::Wait;
+    }
+    if let Some((_, last)) = stream.reshards.get_max()
+        && let ReshardKind::Boundaries { added, .. } = &last.kind
+        && last.trigger() == Some(TRIGGER)
+        && !added.is_empty()
+    {
+        let (added, removed) = (Vec::new(), added.clone());
+        return Step::Reshard { added, removed };
+    }
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    for shard in open.iter().take(CHANGED_BOUNDARIES_MAX) {
+        match shard.range.even_split(TWO) {
+            Some(halves) => added.push(halves[1].start()),
+            // A shard with one hash key can only be merged.
+            None => removed.push(shard.range.end().successor().unwrap_or(shard.range.start())),
+        }
+    }
+    let mut pods = stream.shards.values().flat_map(|shard| &shard.replicas);
+    if !open.is_empty() {
+        Step::Reshard { added, removed }
+    } else if pods.all(|pod| volumes.by_pod.contains_key(pod)) {
+        Step::Done
+    } else {
+        Step::Wait
+    }
+}
+
+fn closing(stream: &Stream, parent: &Shard) -> Closing {
+    let all = stream.shards.values();
+    let children: Vec<_> = all
+        .filter(|it| it.parents().any(|id| id == parent.id))
+        .collect();
+    Closing {
+        epoch: children.first().map_or(stream.epoch, |child| child.epoch),
+        children: children.iter().map(|child| child.id).collect(),
+    }
+}
+
+/// What a forced recovery keeps of each shard.
+pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
+    let named = lost.iter().take(NAMED_MAX).map(|it| {
+        let (id, pod, summary) = (it.shard.id, &it.survivor.holder.pod, &it.survivor.summary);
+        let count = summary.next_ordinal;
+        match Time::from_millis(summary.last_arrival.as_millis()) {
+            Ok(time) if count > 0 => {
+                format!("{pod} has the first {count} records of {id}, up to {time}")
+            }
+            _ => format!("{pod} has no record of {id}"),
+        }
+    });
+    let mut parts: Vec<_> = named.collect();
+    if lost.len() > NAMED_MAX {
+        parts.push(format!("{} more shards", lost.len() - NAMED_MAX));
+    }
+    format!(
+        "{}. Later records may be lost, also acknowledged ones",
+        parts.join("; ")
+    )
+}

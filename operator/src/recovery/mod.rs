@@ -1,0 +1,24 @@
+//! Recovers streams from the logs on the volumes of their pods, and lists the logs that no stream uses (ADR 19).
+//!
+//! ```text
+//!  volumes ─► incarnations ─► lineage  ─► Shard objects, then the adoption     rebuild
+//!                         └─► logs without a stream ─► status of the pool      orphans
+//!  volumes ─► majority ─► ForceLeader, new shards                              forced
+//! ```
+//!
+//! **Invariant:** nothing here deletes a log or gives up a record without an annotation that asks for it.
+
+mod forced;
+mod incarnations;
+mod lineage;
+mod majority;
+mod observe;
+mod orphans;
+mod rebuild;
+mod reconcile;
+
+#[cfg(test)]
+mod recovery_test;
+
+pub use rebuild::Start;
+pub use reconcile::RecoveryController;

@@ -1,0 +1,137 @@
+//! Lists the logs that no `DataStream` uses in the status of their pool, and deletes those that its annotation names.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use anabranch_catalog_kube::ShardOrigin;
+use anabranch_crds::shard_pool::OrphanedLogs;
+use anabranch_crds::{ShardPool, Time, labels};
+use anabranch_domain::{PodName, ShardUid, StreamName};
+use anabranch_shard_api::StoredLog;
+use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+
+use super::incarnations::{Incarnation, incarnations};
+use super::observe::Volumes;
+use super::reconcile::RecoveryController;
+
+const LISTED_MAX: usize = 100;
+
+/// The logs that are not `in_use`, by stream. Pure.
+pub(super) fn orphans<'a>(
+    volumes: &'a Volumes,
+    in_use: &HashSet<ShardUid>,
+    origins: &BTreeMap<String, Vec<ShardOrigin>>,
+) -> Vec<(&'a StreamName, Incarnation<'a>)> {
+    let mut by_name = BTreeMap::<&StreamName, Vec<&StoredLog>>::new();
+    for log in volumes.logs().filter(|log| !in_use.contains(&log.uid)) {
+        by_name.entry(&log.stream).or_default().push(log);
+    }
+    let mut all = Vec::new();
+    for (name, logs) in by_name {
+        let origins = origins.get(name.as_str()).map_or(&[][..], Vec::as_slice);
+        all.extend(incarnations(logs, origins).into_iter().map(|it| (name, it)));
+    }
+    all
+}
+
+/// Keeps the `previous` entries of pods that do not answer. Pure.
+pub(super) fn listing(
+    orphans: &[(&StreamName, Incarnation<'_>)],
+    previous: &[OrphanedLogs],
+    silent: &BTreeSet<PodName>,
+) -> Vec<OrphanedLogs> {
+    let is_silent = |pod: &String| silent.iter().any(|it| it.as_str() == pod);
+    let kept = previous.iter().filter(|it| it.pods.iter().any(is_silent));
+    let mut all: Vec<_> = kept.cloned().collect();
+    for (name, found) in orphans {
+        let id = found.uid.to_string();
+        let shards: BTreeSet<_> = found.logs.iter().map(|log| log.uid).collect();
+        let pods: BTreeSet<_> = found.logs.iter().map(|log| &log.holder.pod).collect();
+        if all.iter().all(|it| it.id != id) {
+            let last_write = found.last_write();
+            all.push(OrphanedLogs {
+                id,
+                stream_name: name.to_string(),
+                shards: u32::try_from(shards.len()).unwrap_or(u32::MAX),
+                pods: pods.into_iter().map(ToString::to_string).collect(),
+                last_write: last_write.and_then(|it| Time::from_millis(it.as_millis()).ok()),
+            });
+        }
+    }
+    all.sort_by(|one, other| (&one.stream_name, &one.id).cmp(&(&other.stream_name, &other.id)));
+    all.truncate(LISTED_MAX);
+    all
+}
+
+impl RecoveryController {
+    /// `answered` are the pods whose logs `orphans` includes.
+    pub(super) async fn list_orphans(
+        &self,
+        pool: &ShardPool,
+        orphans: &[(&StreamName, Incarnation<'_>)],
+        answered: &[PodName],
+    ) -> anyhow::Result<()> {
+        let previous = pool
+            .status
+            .as_ref()
+            .and_then(|it| it.orphaned_logs.as_ref());
+        if previous.is_some_and(Vec::is_empty) && orphans.is_empty() {
+            return Ok(());
+        }
+        let mut silent = self.pods_with_volumes(&pool.name_any()).await?;
+        silent.retain(|pod| !answered.contains(pod));
+        if previous.is_none() && (answered.is_empty() || !silent.is_empty()) {
+            return Ok(());
+        }
+        let current = listing(orphans, previous.map_or(&[][..], Vec::as_slice), &silent);
+        if previous != Some(&current) {
+            let patch = Patch::Merge(json!({ "status": { "orphanedLogs": current } }));
+            let (pools, params) = (self.api::<ShardPool>(), PatchParams::default());
+            pools
+                .patch_status(&pool.name_any(), &params, &patch)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// The annotation stays until the pods of all listed logs have answered.
+    pub(super) async fn delete_orphans(
+        &self,
+        pool: &ShardPool,
+        id: &str,
+        orphans: &[(&StreamName, Incarnation<'_>)],
+        answered: &[PodName],
+    ) -> anyhow::Result<()> {
+        let named = orphans.iter().find(|(_, it)| it.uid.to_string() == id);
+        if let Some((stream, found)) = named {
+            for log in &found.logs {
+                self.remote.delete_log(log).await?;
+            }
+            self.catalog.delete_retained_shards(found.uid).await?;
+            let text = format!(
+                "deleted {} orphaned logs of stream {stream}",
+                found.logs.len()
+            );
+            self.report(pool, "LogsDeleted", text);
+        }
+        let listed = pool
+            .status
+            .iter()
+            .flat_map(|it| it.orphaned_logs.iter().flatten());
+        let pods: Vec<_> = listed
+            .filter(|it| it.id == id)
+            .flat_map(|it| &it.pods)
+            .collect();
+        if named.is_none() && pods.is_empty() {
+            let text = format!("nothing deleted: {id} is no id of status.orphanedLogs");
+            self.report(pool, "LogsNotFound", text);
+        }
+        let mut silent = self.pods_with_volumes(&pool.name_any()).await?;
+        silent.retain(|pod| !answered.contains(pod) && pods.iter().any(|it| *it == pod.as_str()));
+        if silent.is_empty() {
+            self.remove_annotation(pool, labels::DELETE_LOGS).await?;
+        }
+        Ok(())
+    }
+}

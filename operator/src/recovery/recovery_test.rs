@@ -1,0 +1,467 @@
+//! Lets the catalog reshard a stream, and recovers it from the logs that this would have left.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::time::Duration;
+
+use anabranch_domain::catalog::{
+    Account, BeginOperations, Change, CreateStream, FinishOperations, FinishedOperation,
+    NewOperation, SetShardBoundaries, Shard, ShardStatus, Snapshot, Stream, StreamBecameActive,
+    StreamMode,
+};
+use anabranch_domain::quota::Limits;
+use anabranch_domain::reshard::next_operations;
+use anabranch_domain::{
+    HashKey, PodName, ReplicaId, ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Timestamp,
+};
+use anabranch_shard_api::{CatalogEntry, ShardSummary, StoredLog, StoredLogs};
+use proptest::prelude::*;
+
+use super::incarnations::incarnations;
+use super::lineage::{Gap, Lineage, Sources, rebuild};
+use super::majority::{Step, TRIGGER, describe, lost_majorities, next_step};
+use super::observe::Volumes;
+use super::orphans::{listing, orphans};
+
+const MIDDLE: u128 = 1 << 127;
+
+fn name() -> StreamName {
+    "orders".parse().expect("a name")
+}
+
+fn id(index: u32) -> ShardId {
+    ShardId::new(index).expect("small")
+}
+
+fn replica(node: u64) -> ReplicaId {
+    let pod = format!("p-{node}").parse().expect("a pod's name");
+    ReplicaId { node, pod }
+}
+
+struct History {
+    snapshot: Snapshot,
+    now: Timestamp,
+    next_uid: u128,
+    /// The creation time with which the log of each shard was created.
+    first_created: BTreeMap<ShardUid, Timestamp>,
+}
+
+impl History {
+    fn new(uid: u128, shards: u128) -> Self {
+        let (account, region) = ("000000000000".parse(), "us-east-1".parse());
+        let account = Account::new(account.expect("an account"), region.expect("a region"));
+        let days = u64::try_from(uid).expect("small");
+        let mut history = Self {
+            snapshot: Snapshot::new(account, Limits::unlimited()),
+            now: Timestamp::from_secs(1_700_000_000 + days * 86_400),
+            next_uid: uid * 10_000 + shards,
+            first_created: BTreeMap::new(),
+        };
+        let shard_uids = (0..shards).map(|it| ShardUid::from_bits(uid * 10_000 + it));
+        history.apply(CreateStream {
+            name: name(),
+            uid: StreamUid::from_bits(uid),
+            mode: StreamMode::Provisioned,
+            shard_uids: shard_uids.collect(),
+            tags: BTreeMap::new(),
+            max_record_size_kib: None,
+            warm_throughput_mibps: None,
+            record_distribution: None,
+        });
+        let uid = StreamUid::from_bits(uid);
+        history.apply(StreamBecameActive { name: name(), uid });
+        history
+    }
+
+    fn stream(&self) -> &Stream {
+        &self.snapshot.streams[&name()]
+    }
+
+    fn apply(&mut self, change: impl Into<Change>) {
+        self.now = self.now.plus(Duration::from_millis(1_700));
+        let applied = self.snapshot.apply(&change.into(), self.now);
+        self.snapshot = applied.expect("accepted").0;
+        for shard in self.stream().shards.clone().values() {
+            self.first_created.entry(shard.uid).or_insert(shard.created);
+        }
+    }
+
+    fn request(&mut self, added: Vec<HashKey>, removed: Vec<HashKey>, reason: &str) {
+        self.apply(SetShardBoundaries {
+            stream: name(),
+            added,
+            removed,
+            decided_on: None,
+            reason: reason.to_owned(),
+        });
+    }
+
+    fn begin(&mut self) {
+        let reshard = self.stream().running_reshard().expect("running").clone();
+        let mut operations = Vec::new();
+        for operation in next_operations(self.stream(), &reshard) {
+            let first = self.next_uid;
+            self.next_uid += operation.child_count() as u128;
+            let child_uids = (first..self.next_uid).map(ShardUid::from_bits).collect();
+            operations.push(NewOperation {
+                operation,
+                child_uids,
+            });
+        }
+        let (stream, uid, reshard) = (name(), self.stream().uid, reshard.id);
+        self.apply(BeginOperations {
+            stream,
+            uid,
+            reshard,
+            operations,
+        });
+    }
+
+    fn finish(&mut self) {
+        let reshard = self.stream().running_reshard().expect("running").clone();
+        let finished = reshard.running.iter().map(|it| FinishedOperation {
+            epoch: it.epoch,
+            last_arrival: Timestamp::EPOCH,
+        });
+        let (stream, uid, finished) = (name(), self.stream().uid, finished.collect());
+        self.apply(FinishOperations {
+            stream,
+            uid,
+            reshard: reshard.id,
+            finished,
+        });
+    }
+
+    /// Adds the boundaries that the stream lacks, and removes the others.
+    fn toggle(&mut self, keys: impl IntoIterator<Item = u128>) {
+        let starts: Vec<_> = self
+            .stream()
+            .open_shards
+            .iter()
+            .map(|it| it.0.start())
+            .collect();
+        let keys = keys.into_iter().map(HashKey::new);
+        let (removed, added) = keys.partition(|key| starts.contains(key));
+        self.request(added, removed, "Test");
+        while self.stream().running_reshard().is_some() {
+            self.begin();
+            self.finish();
+        }
+    }
+
+    /// Three replicas of each shard. Without `has_entries`, as an earlier release has stored them.
+    fn logs(&self, has_entries: bool) -> Vec<StoredLog> {
+        let stream = self.stream();
+        let log = |shard: &Shard, node| {
+            let children = stream.shards.values();
+            let children = children.filter(|it| it.parents().any(|id| id == shard.id));
+            let children = children.filter(|_| shard.status.is_closed());
+            StoredLog {
+                holder: replica(node),
+                stream: name(),
+                uid: shard.uid,
+                id: shard.id,
+                range: shard.range,
+                created: self.first_created[&shard.uid],
+                is_child: shard.parent.is_some(),
+                has_joined: false,
+                entry: CatalogEntry::of(stream, &stored(stream, shard)).filter(|_| has_entries),
+                activated_at: None,
+                summary: ShardSummary {
+                    phase: match shard.status {
+                        ShardStatus::Creating => ShardPhase::AwaitingActivation,
+                        ShardStatus::Open | ShardStatus::Sealing => ShardPhase::Open,
+                        ShardStatus::Closed { .. } => ShardPhase::Closed,
+                    },
+                    epoch: shard.epoch,
+                    next_ordinal: u64::from(shard.opened_at.is_some()),
+                    last_arrival: shard.closed_at().unwrap_or(self.now),
+                    children: children.map(|child| child.id).collect(),
+                },
+                voters: (0..3).map(replica).collect(),
+                last_entry: (1, 5),
+            }
+        };
+        let shards = stream.shards.values();
+        shards
+            .flat_map(|shard| [0, 1, 2].map(|node| log(shard, node)))
+            .collect()
+    }
+
+    fn objects(&self) -> Vec<Shard> {
+        let shards = self.stream().shards.values();
+        shards.map(|shard| stored(self.stream(), shard)).collect()
+    }
+}
+
+/// A shard as its object has it, which keeps the epoch of its creation.
+fn stored(stream: &Stream, shard: &Shard) -> Shard {
+    let parent = shard.parent.and_then(|id| stream.shards.get(&id));
+    Shard {
+        epoch: parent.map_or(0, |parent| parent.epoch),
+        status: if shard.status.is_closed() {
+            shard.status
+        } else {
+            ShardStatus::Creating
+        },
+        replicas: (0..3).map(|node| replica(node).pod).collect(),
+        ..shard.clone()
+    }
+}
+
+fn without_status(shard: Shard) -> Shard {
+    Shard {
+        status: ShardStatus::Creating,
+        opened_at: None,
+        ..shard
+    }
+}
+
+fn rebuilt_at(objects: &[Shard], logs: &[StoredLog], horizon: Timestamp) -> Result<Lineage, Gap> {
+    rebuild(Sources {
+        objects,
+        logs: &logs.iter().collect::<Vec<_>>(),
+        deleted: &HashSet::new(),
+        horizon,
+        accepts_minority: false,
+    })
+}
+
+fn rebuilt(objects: &[Shard], logs: &[StoredLog]) -> Result<Lineage, Gap> {
+    rebuilt_at(objects, logs, Timestamp::EPOCH)
+}
+
+/// What `ListShards` shows, and the epoch that groups siblings.
+fn listed(shards: &[Shard]) -> Vec<String> {
+    let line = |it: &Shard| {
+        let (first, last) = (it.starting_sequence_number(), it.ending_sequence_number());
+        let lineage = it
+            .parent
+            .map(|parent| (parent, it.adjacent_parent, it.epoch));
+        format!(
+            "{} {} {:?} {lineage:?} {first} {last:?}",
+            it.id, it.uid, it.range
+        )
+    };
+    shards.iter().map(line).collect()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn the_shards_come_back_from_any_backup_and_from_none(
+        changes in prop::collection::vec(prop::collection::btree_set(1_u128..32, 1..20), 1..4),
+        backup_after in 0_usize..3,
+        has_entries: bool,
+        has_status: bool,
+    ) {
+        let mut history = History::new(1, 2);
+        let mut backup = Vec::new();
+        for (done, keys) in changes.iter().enumerate() {
+            if done == backup_after {
+                backup = history.objects();
+            }
+            history.toggle(keys.iter().map(|key| key << 123));
+        }
+        let (current, logs) = (history.objects(), history.logs(has_entries));
+        for objects in [Vec::new(), backup, current.clone()] {
+            let objects = objects.into_iter().map(|it| if has_status { it } else { without_status(it) });
+            let lineage = rebuilt(&objects.collect::<Vec<_>>(), &logs).expect("complete");
+            prop_assert_eq!(listed(&lineage.shards), listed(&current));
+            prop_assert!(lineage.shards.iter().all(|it| it.replicas.len() == 3));
+            prop_assert!(!has_entries || lineage.estimated.is_empty());
+        }
+    }
+}
+
+#[test]
+fn a_split_into_sixteen_comes_back_and_says_which_times_are_estimated() {
+    let mut history = History::new(1, 1);
+    history.toggle((1..16).map(|key| key << 124));
+    let lineage = rebuilt(&[], &history.logs(false)).expect("complete");
+    assert_eq!(listed(&lineage.shards), listed(&history.objects()));
+    assert_eq!(lineage.estimated, (1..=16).map(id).collect::<Vec<_>>());
+
+    let mut logs = history.logs(false);
+    for log in logs.iter_mut().filter(|log| !log.is_child) {
+        log.summary.last_arrival = history.now.minus(Duration::from_secs(1));
+    }
+    let shards = |logs: &[StoredLog]| listed(&rebuilt(&[], logs).expect("complete").shards[1..]);
+    assert_ne!(shards(&logs), listed(&history.objects()[1..]));
+    for log in logs.iter_mut().filter(|log| log.id == id(16)) {
+        log.activated_at = Some(history.now);
+    }
+    assert_eq!(shards(&logs), listed(&history.objects()[1..]));
+}
+
+#[test]
+fn a_stream_with_a_gap_is_not_rebuilt() {
+    let mut history = History::new(1, 2);
+    history.toggle([MIDDLE / 2]);
+    let without = |is_gone: fn(&StoredLog) -> bool| {
+        let mut logs = history.logs(true);
+        logs.retain(|log| !is_gone(log));
+        rebuilt(&[], &logs).err()
+    };
+    assert_eq!(without(|it| it.id == id(1)), Some(Gap::MissingHashKeys));
+    assert_eq!(
+        without(|it| it.id == id(3)),
+        Some(Gap::MissingChildren(id(0)))
+    );
+    assert_eq!(without(|it| it.is_child), Some(Gap::MissingChildren(id(0))));
+    assert_eq!(without(|it| it.holder.node > 0), Some(Gap::Minority(id(1))));
+    assert_eq!(without(|it| it.holder.node > 1), None);
+    assert_eq!(without(|it| it.id == id(0)), None, "the parent has expired");
+}
+
+#[test]
+fn an_interrupted_split_continues_only_if_its_parent_is_closed() {
+    let mut history = History::new(1, 1);
+    history.request(vec![HashKey::new(MIDDLE)], Vec::new(), "Test");
+    history.begin();
+    let statuses = |logs: &[StoredLog]| -> Vec<_> {
+        let shards = rebuilt(&[], logs).expect("complete").shards;
+        shards.iter().map(|it| (it.parent, it.status)).collect()
+    };
+    let mut logs = history.logs(false);
+    assert_eq!(statuses(&logs), [(None, ShardStatus::Open)]);
+    logs[0].summary.phase = ShardPhase::Closed;
+    logs[0].summary.children = vec![id(1), id(2)];
+    let child = (Some(id(0)), ShardStatus::Creating);
+    assert_eq!(statuses(&logs), [(None, ShardStatus::Open), child, child]);
+}
+
+#[test]
+fn an_object_whose_log_has_expired_since_the_backup_is_dropped() {
+    let mut history = History::new(1, 1);
+    let backup = history.objects();
+    history.toggle([MIDDLE]);
+    let mut logs = history.logs(true);
+    logs.retain(|log| log.is_child);
+    let ids = |horizon| -> Vec<_> {
+        let shards = rebuilt_at(&backup, &logs, horizon)
+            .expect("complete")
+            .shards;
+        shards
+            .iter()
+            .map(|it| (it.id, it.status.is_closed()))
+            .collect()
+    };
+    assert_eq!(ids(Timestamp::MAX), [(id(1), false), (id(2), false)]);
+    assert_eq!(
+        ids(Timestamp::EPOCH)[0],
+        (id(0), true),
+        "its loss must be reported"
+    );
+}
+
+#[test]
+fn streams_with_one_name_are_kept_apart() {
+    let (mut old, mut new) = (History::new(1, 2), History::new(2, 1));
+    old.toggle([MIDDLE]);
+    new.toggle([MIDDLE / 2]);
+    for (old_entries, new_entries) in [(false, false), (false, true), (true, true)] {
+        let logs = [new.logs(new_entries), old.logs(old_entries)].concat();
+        let found = incarnations(&logs, &[]);
+        let of = |log: &&StoredLog| log.uid.to_bits() / 10_000;
+        let streams = found.iter().map(|it| it.logs.iter().map(of).collect());
+        assert_eq!(streams.collect::<Vec<Vec<_>>>(), [[1; 9], [2; 9]]);
+        assert_eq!(found[1].uid == StreamUid::from_bits(2), new_entries);
+    }
+}
+
+/// The volumes of the pods `answering`. Those in `lost` are new and empty.
+fn volumes(logs: &[StoredLog], answering: &[u64], lost: &[u64]) -> Volumes {
+    let volume = |node: &u64| {
+        let own = logs
+            .iter()
+            .filter(|it| it.holder.node == *node && !lost.contains(node));
+        let volume = StoredLogs {
+            logs: own.cloned().collect(),
+            ..StoredLogs::default()
+        };
+        (replica(*node).pod, volume)
+    };
+    Volumes::new(answering.iter().map(volume).collect())
+}
+
+#[test]
+fn a_replica_that_missed_the_deletion_is_listed_but_not_recovered() {
+    let logs = History::new(1, 1).logs(true);
+    let mut by_pod = volumes(&logs, &[0, 1, 2], &[0, 1]).by_pod;
+    by_pod
+        .values_mut()
+        .next()
+        .expect("a volume")
+        .deleted
+        .insert(logs[0].uid);
+    let volumes = Volumes::new(by_pod);
+    assert_eq!(volumes.logs_of(&name()).count(), 0);
+    let found = orphans(&volumes, &HashSet::new(), &BTreeMap::new());
+    let listed = listing(&found, &[], &BTreeSet::new());
+    assert_eq!(
+        (listed[0].shards, &listed[0].pods[..]),
+        (1, &["p-2".to_owned()][..])
+    );
+    let silent: BTreeSet<PodName> = [replica(2).pod].into();
+    assert_eq!(listing(&[], &listed, &silent), listed);
+    assert_eq!(listing(&[], &listed, &BTreeSet::new()), []);
+    assert_eq!(
+        orphans(&volumes, &[logs[0].uid].into(), &BTreeMap::new()),
+        []
+    );
+}
+
+#[test]
+fn a_majority_is_lost_only_if_its_pods_answer_without_the_log() {
+    let history = History::new(1, 1);
+    let logs = history.logs(true);
+    let count = |answering: &[u64], lost: &[u64]| {
+        lost_majorities(history.stream(), &volumes(&logs, answering, lost)).len()
+    };
+    assert_eq!(count(&[0, 1, 2], &[]), 0);
+    assert_eq!(count(&[0, 1, 2], &[1]), 0);
+    assert_eq!(count(&[0], &[]), 0, "the others may come back");
+    assert_eq!(count(&[0, 1], &[1]), 0);
+    assert_eq!(count(&[0, 1, 2], &[1, 2]), 1);
+    let left = volumes(&logs, &[0, 1, 2], &[1, 2]);
+    let text = describe(&lost_majorities(history.stream(), &left));
+    assert!(
+        text.starts_with("p-0 has the first 1 records of shardId-000000000000"),
+        "{text}"
+    );
+}
+
+#[test]
+fn an_open_shard_is_closed_when_it_is_forced_and_its_range_gets_a_new_shard() {
+    let mut history = History::new(1, 1);
+    let left = volumes(&history.logs(true), &[0, 1, 2], &[1, 2]);
+    let (middle, none) = (vec![HashKey::new(MIDDLE)], Vec::new());
+    let split = Step::Reshard {
+        added: middle.clone(),
+        removed: none.clone(),
+    };
+    assert_eq!(next_step(history.stream(), &left), split);
+    history.request(middle.clone(), none.clone(), TRIGGER);
+    assert_eq!(next_step(history.stream(), &left), Step::Wait);
+    history.begin();
+    let Step::Force(forced) = next_step(history.stream(), &left) else {
+        panic!("the parent is closing");
+    };
+    let closing = forced[0].1.as_ref().expect("no record may follow");
+    assert_eq!(
+        (closing.epoch, &closing.children[..]),
+        (1, &[id(1), id(2)][..])
+    );
+    history.finish();
+    let healed = volumes(&history.logs(true), &[0, 1, 2], &[]);
+    let merge = Step::Reshard {
+        added: none.clone(),
+        removed: middle.clone(),
+    };
+    assert_eq!(next_step(history.stream(), &healed), merge);
+    history.request(none, middle, TRIGGER);
+    history.begin();
+    history.finish();
+    assert_eq!(next_step(history.stream(), &healed), Step::Done);
+}

@@ -2,14 +2,13 @@
 
 use anabranch_crds::schedule::ScheduleState;
 use anabranch_domain::Timestamp;
+use anabranch_domain::autoscale::is_autoscaler_reason;
 use anabranch_domain::catalog::Stream;
 
 use super::{ScalingAction, ScalingDecision, ScalingTarget};
 
 /// The start of `last_decision` if the decision was not carried out.
 pub const DRY_RUN: &str = "dry run, not carried out";
-/// The first words of the autoscaler's reasons.
-const TRIGGERS: [&str; 3] = ["WriteLoad", "ConsumerLag", "ShardCountOutOfRange"];
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ScalingReport {
@@ -79,7 +78,7 @@ impl ScalingReport {
 /// The reason and the time of the autoscaler's newest reshard: the last decision of an earlier process.
 fn last_reshard(stream: &Stream) -> Option<(String, Timestamp)> {
     let reshards = stream.reshards.values();
-    let own = reshards.filter(|it| TRIGGERS.iter().any(|word| it.reason.starts_with(word)));
+    let own = reshards.filter(|it| is_autoscaler_reason(&it.reason));
     let newest = own.max_by_key(|it| it.id.number())?;
     Some((newest.reason.clone(), newest.created))
 }

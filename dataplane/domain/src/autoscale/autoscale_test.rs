@@ -252,6 +252,36 @@ fn a_higher_minimum_and_a_lower_maximum_take_effect() {
 }
 
 #[test]
+fn unknown_load_is_reported_during_a_pause_and_a_reshard() {
+    for (is_paused, is_resharding) in [(true, false), (false, true), (true, true)] {
+        let mut simulation = simulation(2);
+        simulation.run(5 * MINUTE, &even(1.0));
+        simulation.policy.is_paused = is_paused;
+        let mut loads = simulation.loads(&even(1.0));
+        loads.is_resharding = is_resharding;
+        assert_eq!(simulation.tick_with(&loads).unmeasured, 0);
+        loads.shards[1].reading = None;
+        assert_eq!(simulation.tick_with(&loads).unmeasured, 1);
+    }
+}
+
+#[test]
+fn the_new_shards_of_a_running_reshard_have_time_for_their_first_reading() {
+    let mut simulation = simulation(2);
+    simulation.run(5 * MINUTE, &even(1.0));
+    let mut loads = simulation.loads(&even(1.0));
+    loads.is_resharding = true;
+    loads.shards[0].id = id(7);
+    loads.shards[1].id = id(8);
+    loads.shards[1].opened_at = simulation.now;
+    loads.shards[1].reading = None;
+    assert_eq!(simulation.tick_with(&loads).unmeasured, 0);
+    simulation.now = simulation.now.plus(5 * MINUTE);
+    loads.shards[0].reading = Some(reading(simulation.now, 0.5));
+    assert_eq!(simulation.tick_with(&loads).unmeasured, 1);
+}
+
+#[test]
 fn a_pause_a_reshard_and_missing_limits_prevent_plans() {
     let mut simulation = simulation(2);
     simulation.run(MINUTE, &even(1.0));

@@ -68,6 +68,7 @@ pub use policy::{
     HotKeyPolicy, Policy, RatePolicy, RateUnit, ScalingRules, ScheduledMinimum, SelectPolicy,
     Strategy,
 };
+pub use reasons::is_autoscaler_reason;
 pub use split_points::{SplitRequest, split_points};
 
 use crate::load_sketch::LoadSketch;
@@ -106,7 +107,15 @@ impl<'a> Inputs<'a> {
 
     /// The number of shards whose load is unknown now. A new shard has none until its first reading.
     fn unmeasured(&self) -> usize {
-        let is_known = |it: &&ShardLoad| it.reading.is_some() && self.measured(it).is_some();
+        let is_recent = |at| self.now.saturating_since(at) <= self.policy.fresh_within;
+        let is_known = |it: &&ShardLoad| {
+            if self.loads.is_resharding {
+                // The history has no new shards yet, and a long reshard always has some without a first reading.
+                is_recent(it.reading.map_or(it.opened_at, |it| it.at()))
+            } else {
+                it.reading.is_some() && self.measured(it).is_some()
+            }
+        };
         self.loads.shards.len() - self.loads.shards.iter().filter(is_known).count()
     }
 
@@ -152,6 +161,9 @@ pub fn decide(
         now,
     };
     let mut plan = Plan::empty(loads, history);
+    if !loads.limits.are_none() {
+        plan.unmeasured = inputs.unmeasured();
+    }
     if policy.is_paused {
         let required = loads::shards_for(plan.load / policy.target);
         plan.desired_shards = plan.desired_shards.max(required);
@@ -166,7 +178,6 @@ pub fn decide(
         plan.hold = plan.is_empty().then_some(Hold::NoLimits);
         return plan;
     }
-    plan.unmeasured = inputs.unmeasured();
     match policy.strategy {
         Strategy::Load => splitting::split(inputs, sketches, &mut room, &mut plan),
         Strategy::AwsOnDemand => aws_on_demand::split(inputs, &mut room, &mut plan),

@@ -6,6 +6,18 @@ use super::plan::{
     Hold, HotKey, Limit, Merge, MergeReason, Minimum, Move, MoveReason, Plan, Split, SplitReason,
 };
 
+const UNEVEN: &str = "WriteLoadUneven";
+const CONSUMER_LAG: &str = "ConsumerLag";
+const HIGH: &str = "WriteLoadHigh";
+const LOW: &str = "WriteLoadLow";
+const OUT_OF_RANGE: &str = "ShardCountOutOfRange";
+
+/// Whether [`Plan::reason`] wrote the reason of a reshard.
+pub fn is_autoscaler_reason(reason: &str) -> bool {
+    let triggers = [UNEVEN, CONSUMER_LAG, HIGH, LOW, OUT_OF_RANGE];
+    triggers.iter().any(|word| reason.starts_with(word))
+}
+
 impl Plan {
     /// The reason as one word, for `Reshard.spec.trigger`.
     fn trigger(&self) -> &'static str {
@@ -15,17 +27,17 @@ impl Plan {
         if merges(|it| matches!(it, MergeReason::MakeRoom { .. }))
             || moves(|it| matches!(it, MoveReason::Uneven { .. }))
         {
-            "WriteLoadUneven"
+            UNEVEN
         } else if splits(|it| matches!(it, SplitReason::Consumer { .. })) {
-            "ConsumerLag"
+            CONSUMER_LAG
         } else if splits(|it| !matches!(it, SplitReason::Floor(_))) {
-            "WriteLoadHigh"
+            HIGH
         } else if merges(|it| matches!(it, MergeReason::Idle { .. }))
             || !self.moves.is_empty() && self.shards_after() < self.open_shards
         {
-            "WriteLoadLow"
+            LOW
         } else {
-            "ShardCountOutOfRange"
+            OUT_OF_RANGE
         }
     }
 

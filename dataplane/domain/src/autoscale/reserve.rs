@@ -36,22 +36,8 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
     let claims: Vec<_> = claims.map(|it| (it, parts(it))).collect();
     let more: u32 = claims.iter().map(|(_, parts)| parts - 1).sum();
     plan.limited_by = plan.limited_by.or(room.limit_for_minimum(missing));
-    // Even parts of each shard would be more than the minimum.
-    if plan.is_empty() && (1..more).contains(&missing) && missing <= room.for_minimum() {
-        let past = inputs.now.minus(inputs.policy.scale_down.stabilization);
-        // All load of a shard may be in any part of it.
-        let usage = |shard: &ShardLoad, _| Some(inputs.measured(shard)?.usage_since(past));
-        let even = inputs
-            .may_remove_boundaries()
-            .then(|| even_shards(inputs, floor, usage));
-        if let Some(even) = even.flatten() {
-            return plan.moves.push(even);
-        }
-    }
     if plan.is_empty()
-        && room.limit_for_minimum(more).is_some()
-        && room.limit_for_minimum(missing).is_none()
-        && let Some(even) = for_raised_minimum(inputs, &wide)
+        && let Some(even) = instead_of_splits(inputs, room, &wide, missing, more)
     {
         return plan.moves.push(even);
     }
@@ -77,6 +63,28 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
         }
     }
     plan.desired_shards = plan.desired_shards.max(plan.shards_after());
+}
+
+/// Even shards, if splits of the `wide` ones would add `more` shards than are `missing` or than there is room for.
+fn instead_of_splits(
+    inputs: Inputs<'_>,
+    room: &Room,
+    wide: &[&ShardLoad],
+    missing: u32,
+    more: u32,
+) -> Option<Move> {
+    let past = inputs.now.minus(inputs.policy.scale_down.stabilization);
+    // All load of a shard may be in any part of it.
+    let usage = |shard: &ShardLoad, _| Some(inputs.measured(shard)?.usage_since(past));
+    if (1..more).contains(&missing)
+        && missing <= room.for_minimum()
+        && inputs.may_remove_boundaries()
+        && let Some(even) = even_shards(inputs, inputs.policy.floor(), usage)
+    {
+        return Some(even);
+    }
+    let fits = |shards| room.limit_for_minimum(shards).is_none();
+    (!fits(more) && fits(missing)).then(|| for_raised_minimum(inputs, wide))?
 }
 
 /// Even shards for a minimum that was raised, if there is no room to split the `wide` ones. It announces an even load, so

@@ -57,6 +57,12 @@ struct ScaledStream<'a> {
     shards: BTreeMap<ShardId, MeasuredShard>,
 }
 
+/// What the streams share, so that each reshard leaves less for the streams after it.
+struct Free {
+    account_shards: u32,
+    pool_replicas: BTreeMap<String, u32>,
+}
+
 struct StreamState {
     autoscaler: StreamAutoscaler,
     persist_schedule: PersistSchedule,
@@ -114,9 +120,11 @@ impl Autoscaling {
         let shards: Vec<_> = scaled.iter().flat_map(|it| it.shards.values()).collect();
         let measurement = self.observer.measure(&shards, &*self.clock).await;
         self.metrics.count(&measurement);
-        // The streams of a pool share its capacity, so each reshard leaves less for the streams after it.
-        let mut capacities = self.capacities.all();
-        let observations = self.observe(&scaled, &capacities);
+        let mut free = Free {
+            account_shards: self.catalog.snapshot().shards_left(),
+            pool_replicas: self.capacities.all(),
+        };
+        let observations = self.observe(&scaled, &free);
         let to_sketch = scaled
             .iter()
             .zip(&observations)
@@ -132,7 +140,7 @@ impl Autoscaling {
                 .iter()
                 .filter_map(|id| Some((*id, sketches.remove(&stream.shards.get(id)?.uid)?)));
             let own = own.collect();
-            self.scale(stream, observation, &own, &mut capacities).await;
+            self.scale(stream, observation, &own, &mut free).await;
         }
         let labels = scaled.iter().map(|it| it.stream.name.as_str().to_owned());
         self.metrics.streams.retain(&labels.collect());
@@ -172,11 +180,7 @@ impl Autoscaling {
     }
 
     /// Gives each stream's autoscaler the readings of its shards, and the lag of its consumers if that is new.
-    fn observe(
-        &mut self,
-        scaled: &[ScaledStream<'_>],
-        capacities: &BTreeMap<String, u32>,
-    ) -> Vec<Observation> {
+    fn observe(&mut self, scaled: &[ScaledStream<'_>], free: &Free) -> Vec<Observation> {
         let (snapshot, now) = (self.catalog.snapshot(), self.clock.now());
         let mut lags = self.lags.take_new();
         let observations = scaled.iter().map(|it| {
@@ -187,7 +191,7 @@ impl Autoscaling {
                 state.autoscaler.observe_lags(lags, now);
             }
             let reading = |shard: &Shard| self.observer.reading(it.shards.get(&shard.id)?);
-            let target = it.target(&snapshot, capacities);
+            let target = it.target(&snapshot, free);
             state.autoscaler.observe(&target, reading, now)
         });
         observations.collect()
@@ -198,11 +202,11 @@ impl Autoscaling {
         scaled: &ScaledStream<'_>,
         observation: Observation,
         sketches: &Sketches,
-        capacities: &mut BTreeMap<String, u32>,
+        free: &mut Free,
     ) {
         let (object, stream) = (scaled.object, &scaled.stream);
         let (name, now) = (object.name_any(), self.clock.now());
-        let target = scaled.target(&self.catalog.snapshot(), capacities);
+        let target = scaled.target(&self.catalog.snapshot(), free);
         let state = self.streams.entry(stream.uid);
         let state = state.or_insert_with(|| StreamState::resume(object, now));
         let decision = state.autoscaler.decide(&target, observation, sketches, now);
@@ -227,10 +231,10 @@ impl Autoscaling {
             return;
         };
         let placement = PlacementSpec::of(object);
-        if let Some(free) = capacities.get_mut(&placement.pool) {
+        if let Some(replicas) = free.pool_replicas.get_mut(&placement.pool) {
             let plan = &decision.plan;
             let added = plan.shards_after().saturating_sub(plan.open_shards);
-            *free = free.saturating_sub(added.saturating_mul(placement.factor));
+            *replicas = replicas.saturating_sub(added.saturating_mul(placement.factor));
         }
         let reason = change.reason.clone();
         match self.catalog.commit(change.into()).await {
@@ -241,20 +245,20 @@ impl Autoscaling {
             }
             Err(failure) => warn!(stream = name, %failure, reason, "reshard failed, retrying"),
         }
+        free.account_shards = self.catalog.snapshot().shards_left();
     }
 }
 
 impl ScaledStream<'_> {
-    /// `capacities` has the free replicas of each pool.
-    fn target(&self, snapshot: &Snapshot, capacities: &BTreeMap<String, u32>) -> ScalingTarget<'_> {
+    fn target(&self, snapshot: &Snapshot, free: &Free) -> ScalingTarget<'_> {
         let placement = PlacementSpec::of(self.object);
-        let free_replicas = capacities.get(&placement.pool);
+        let free_replicas = free.pool_replicas.get(&placement.pool);
         let free_shards = free_replicas.map(|free| free / placement.factor.max(1));
         ScalingTarget {
             stream: &self.stream,
             policy: self.policy.clone(),
             limits: self.limits,
-            headroom: headroom(snapshot, &self.stream, free_shards),
+            headroom: headroom(snapshot, &self.stream, free.account_shards, free_shards),
             is_dry_run: policy::settings(self.object).is_dry_run(),
         }
     }

@@ -8,12 +8,13 @@ use anabranch_domain::quota::{
     ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX, cap_shards,
 };
 
-/// How many more open shards `stream` may have. `pool` is what its pods can take, if that is known.
-pub fn headroom(snapshot: &Snapshot, stream: &Stream, pool: Option<u32>) -> Headroom {
+/// How many more open shards `stream` may have. `account` is [`Snapshot::shards_left`], which reads all streams. `pool` is
+/// what its pods can take, if that is known.
+pub fn headroom(snapshot: &Snapshot, stream: &Stream, account: u32, pool: Option<u32>) -> Headroom {
     let per_stream = cap_shards(snapshot.limits.shards_per_stream);
     Headroom {
         stream: Some(per_stream.saturating_sub(stream.open_shard_count())),
-        account: Some(snapshot.shards_left()),
+        account: Some(account),
         pool,
     }
 }

@@ -105,20 +105,18 @@ impl Autoscaler {
 
     async fn scale_all(&mut self) {
         let snapshot = self.catalog.snapshot();
+        let mut account = snapshot.shards_left();
         let streams = snapshot.streams.values();
         let mut targets: Vec<_> = streams
             .filter(|stream| stream.is_serving())
-            .filter_map(|stream| self.target(&snapshot, stream))
+            .filter_map(|stream| self.target(&snapshot, stream, account))
             .collect();
         self.retain(&targets);
         self.observe_lags(&targets);
         let mut has_change = false;
         for target in &mut targets {
             let now = self.clock.now();
-            // The reshards of this round have used some of the account's shards.
-            if has_change {
-                target.headroom = headroom(&self.catalog.snapshot(), target.stream, None);
-            }
+            target.headroom.account = Some(account);
             let decision = self.decide(target, now);
             self.metrics
                 .show(target.stream.name.as_str(), &decision.plan);
@@ -131,7 +129,10 @@ impl Autoscaler {
             match decision.action {
                 ScalingAction::None => {}
                 ScalingAction::DryRun(change) => self.log_dry_run(target.stream, change),
-                ScalingAction::Reshard(change) => self.reshard(change).await,
+                ScalingAction::Reshard(change) => {
+                    self.reshard(change).await;
+                    account = self.catalog.snapshot().shards_left();
+                }
             }
         }
         if self
@@ -178,7 +179,12 @@ impl Autoscaler {
     }
 
     /// `None` for a stream that is not autoscaled. This also clears its report.
-    fn target<'a>(&self, snapshot: &Snapshot, stream: &'a Stream) -> Option<ScalingTarget<'a>> {
+    fn target<'a>(
+        &self,
+        snapshot: &Snapshot,
+        stream: &'a Stream,
+        account: u32,
+    ) -> Option<ScalingTarget<'a>> {
         let desired = self.desired_streams.get(stream.name.as_str());
         let defaults = self.shards.default_limits();
         let limits = WriteLimits::of(&desired.map_or(defaults, |desired| {
@@ -193,7 +199,7 @@ impl Autoscaler {
             stream,
             policy,
             limits,
-            headroom: headroom(snapshot, stream, None),
+            headroom: headroom(snapshot, stream, account, None),
             is_dry_run: settings.is_dry_run(),
         })
     }

@@ -173,12 +173,16 @@ def test_the_status_names_the_hot_key_and_the_full_shard():
         assert shard["Split"] and len(shard["Merges"]) == 1
         assert "records per second are throttled" in command(server, "status")
         assert "several partition keys" in command(server, "status", "hot")
-        # The history survives a restart.
+
+        def highest_load() -> float:
+            history = console.call("DescribeStreamHistory", StreamName="hot")
+            return max(load or 0 for it in history["Shards"] for load in it["Load"])
+
+        # The history leaves out a step in which the shard was open for less than a second.
+        k.eventually(lambda: is_throttled() and highest_load() > 0.5, what="the load in the history")
         server.stop()
         server.start()
-        history = console.call("DescribeStreamHistory", StreamName="hot")
-        loads = [load or 0 for it in history["Shards"] for load in it["Load"]]
-        assert max(loads) > 0.5
+        assert highest_load() > 0.5
 
 
 def test_a_split_is_in_the_history_with_its_reason(console, kinesis):

@@ -10,11 +10,16 @@ from __future__ import annotations
 
 import json
 import subprocess
+import time
 
 from cluster.addresses import NUMBERS, Addresses
 from cluster.state import Node, State
 
 BRIDGE = "switch"
+#: Without one of its own, a bridge takes the lowest address of its ports, which would change with a partition.
+BRIDGE_MAC = "02:00:00:00:00:01"
+#: An SDK waits up to a second before its second attempt.
+RECONNECT_SECONDS = 3
 
 
 def claim_number() -> int:
@@ -36,7 +41,7 @@ def up(state: State) -> None:
     addresses = state.addresses
     switch = switch_namespace(state)
     _namespace(switch)
-    _in(switch, "link", "add", BRIDGE, "type", "bridge")
+    _in(switch, "link", "add", BRIDGE, "address", BRIDGE_MAC, "type", "bridge")
     _in(switch, "addr", "add", f"{addresses.switch}/24", "dev", BRIDGE)
     _in(switch, "link", "set", BRIDGE, "up")
     _link_host(addresses, switch)
@@ -77,8 +82,12 @@ def _connect(state: State, node: Node) -> None:
 
 
 def pull_cable(state: State, node: Node) -> None:
-    # First, or all Services are cut off with the node, for as long as these commands take on a busy machine.
+    # A move of the Services resets all connections from the host, which no real partition does. Clients recover from that first.
+    # Otherwise it costs them one of their three attempts, and the other two may both go to a pod on this node.
+    before = _services_via(state)
     route_services(state, avoid=node)
+    if _services_via(state) != before:
+        time.sleep(RECONNECT_SECONDS)
     # The link stays up. Without a carrier the node would forget its neighbours, and stay cut off until its next ARP request:
     # a second longer than the test asked for, and longer than an SDK retries.
     _in(switch_namespace(state), "link", "set", node.name, "nomaster")
@@ -97,13 +106,17 @@ def plugged(state: State, node: Node) -> bool:
 def route_services(state: State, avoid: Node | None = None) -> None:
     """Services stay with their node while it can be reached: a move ends all connections, and a node that was just plugged in
     does not pass packets yet."""
-    routes = json.loads(_in(switch_namespace(state), "-json", "route", "show", state.addresses.services, capture=True) or "[]")
-    current = [route.get("gateway") for route in routes]
+    current = _services_via(state)
     for node in sorted(state.nodes, key=lambda it: state.addresses.node(it.index) not in current):
         if (avoid is None or node.name != avoid.name) and plugged(state, node):
             via = state.addresses.node(node.index)
             _in(switch_namespace(state), "route", "replace", state.addresses.services, "via", via)
             return
+
+
+def _services_via(state: State) -> list[str]:
+    routes = json.loads(_in(switch_namespace(state), "-json", "route", "show", state.addresses.services, capture=True) or "[]")
+    return [route.get("gateway") for route in routes]
 
 
 def down(state: State) -> None:

@@ -131,9 +131,10 @@ impl Election<'_> {
             let term = state.vote.map_or(0, |vote| vote.leader_id.term);
             (Quorum::of(state), term, state.last, state.vote)
         });
-        let Some((quorum, term, last, vote_before)) = known else {
+        let Some((applied, term, last, vote_before)) = known else {
             return PreVote::Lost;
         };
+        let quorum = Quorum::of_election(self.0).unwrap_or(applied);
         let vote = Vote::new(term + 1, self.0.settings.node);
         let call = Call::RequestVote(transport::pre_vote_to_proto(&vote, last));
         let asked = quorum.ask(self.0, &call, PRE_VOTE_TIMEOUT, |answer| match answer {

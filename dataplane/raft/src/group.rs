@@ -10,6 +10,7 @@ use anabranch_domain::Bootstrap;
 use anabranch_store::LogError;
 use anabranch_store::entry::EntryBuilder;
 use futures_util::FutureExt;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::ClientWriteResult;
 
 use crate::election::Election;
@@ -156,8 +157,11 @@ impl Group {
 
 impl fmt::Debug for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let running = self.0.running().clone();
+        let metrics = running.map(|it| it.raft.metrics().borrow_watched().to_string());
         f.debug_struct("Group")
             .field("shard", &self.0.journal.shard())
+            .field("running", &metrics)
             .finish_non_exhaustive()
     }
 }

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
+use crate::quorum::Quorum;
 use crate::types::Host;
 
 /// How long a group may have no leader before a replica campaigns: another election may be in progress.
@@ -118,11 +119,13 @@ impl Leadership<'_> {
 
     pub(crate) fn is_voter(self) -> bool {
         let node = self.0.settings.node;
-        let is_voter = self.0.journal.with(|state| {
+        let known = self.0.journal.with(|state| {
             let mut voters = state.membership.voter_ids();
-            !state.is_joining && voters.any(|voter| voter == node)
+            (state.is_joining, voters.any(|voter| voter == node))
         });
-        is_voter == Some(true)
+        // A new voter may have the longest log before it has applied its promotion. Then no other can be elected.
+        let is_promoted = || Quorum::of_election(self.0).is_some_and(|it| it.has_voter(node));
+        known.is_some_and(|(is_joining, is_voter)| !is_joining && (is_voter || is_promoted()))
     }
 
     /// Whether this replica has applied everything up to the first entry of its own term `term`.

@@ -6,8 +6,11 @@ use std::time::Duration;
 use anabranch_domain::{PodName, ReplicaId};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use openraft::alias::StoredMembershipOf;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::timeout;
 
+use crate::Types;
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
 use crate::proto::request::Call;
@@ -34,13 +37,32 @@ pub(crate) enum Ballot {
 impl Quorum {
     /// The voters as of the last applied entry.
     pub(crate) fn of(state: &LogState) -> Self {
+        Self::of_membership(&state.membership)
+    }
+
+    /// The voters of an election: those of the newest membership in the log, committed or not (Ongaro, *Consensus: Bridging
+    /// Theory and Practice*, §4.1). The applied one may need a replica that is gone, and only a leader can replace it.
+    /// `None` while the group is stopped.
+    pub(crate) fn of_election(group: &GroupState) -> Option<Self> {
+        let metrics = group.running().as_ref()?.raft.metrics();
+        let newest = metrics.borrow_watched().membership_config.clone();
+        // The library publishes its first metrics after the start.
+        newest
+            .log_id()
+            .is_some()
+            .then(|| Self::of_membership(&newest))
+    }
+
+    fn of_membership(stored: &StoredMembershipOf<Types>) -> Self {
+        let hosts = stored.nodes().map(|(node, host)| (*node, host.clone()));
         Self {
-            hosts: state
-                .hosts()
-                .map(|(node, host)| (node, host.clone()))
-                .collect(),
-            voter_sets: state.membership.membership().get_joint_config().clone(),
+            hosts: hosts.collect(),
+            voter_sets: stored.membership().get_joint_config().clone(),
         }
+    }
+
+    pub(crate) fn has_voter(&self, node: u64) -> bool {
+        self.voter_sets.iter().any(|voters| voters.contains(&node))
     }
 
     pub(crate) fn of_initial_members(replicas: &[ReplicaId]) -> Self {

@@ -41,19 +41,21 @@ impl MembershipChange<'_> {
             return Err(LogError::Reloading);
         };
         let raft = &running.raft;
-        let (voters, members, is_joint) = {
+        let (voters, members, is_joint, is_committed) = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
             let membership = metrics.membership_config.membership();
             let voters: BTreeSet<u64> = membership.voter_ids().collect();
             let members: BTreeSet<u64> = membership.nodes().map(|(node, _)| *node).collect();
             let is_joint = membership.get_joint_config().len() > 1;
-            (voters, members, is_joint)
+            let is_committed = metrics.committed_membership_config == metrics.membership_config;
+            (voters, members, is_joint, is_committed)
         };
         let desired_hosts = hosts(desired);
         let ids: BTreeSet<u64> = desired_hosts.keys().copied().collect();
         if voters == ids && members == ids && !is_joint {
-            return Ok(true);
+            // Until the commit, the others may have only the joint membership, which needs the old majority too.
+            return Ok(is_committed);
         }
         let missing = |(node, _): &(u64, _)| !members.contains(node);
         if let Some((node, host)) = desired_hosts.into_iter().find(missing) {

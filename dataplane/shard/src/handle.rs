@@ -292,9 +292,6 @@ impl ShardHandle {
             in_background(async move {
                 this.group.stop().await;
                 this.shared.group_stopped(this.uid());
-                if this.group.is_running() {
-                    this.shared.group_started(&this);
-                }
             });
         }
     }

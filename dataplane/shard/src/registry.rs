@@ -356,6 +356,8 @@ impl ShardRegistry {
 
     /// Starts elections for shards that have a replica here and no leader. Runs until dropped. The replicas of a shard
     /// take turns as candidates.
+    ///
+    /// It also registers each running group: a message that starts a group while it stops leaves it unregistered.
     pub async fn lead_leaderless_shards(self: Arc<Self>) {
         loop {
             let shards: Vec<_> = {
@@ -371,6 +373,9 @@ impl ShardRegistry {
             };
             for (uid, initial_state) in shards {
                 let shard = self.shard(uid, initial_state);
+                if shard.group().is_running() {
+                    self.shared.group_started(&shard);
+                }
                 match shard.load().await {
                     Ok(()) => {
                         shard.update_leadership();

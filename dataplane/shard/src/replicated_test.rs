@@ -196,6 +196,15 @@ impl Cluster {
         }
     }
 
+    /// The state of each running process's group, for the message of a failure.
+    fn describe(&self) -> String {
+        let describe = |process: &Process| {
+            let shard = process.registry.shard(SHARD, INITIAL_STATE);
+            format!("\n{:?}", shard.group())
+        };
+        self.processes.iter().flatten().map(describe).collect()
+    }
+
     /// Deletes the shard from one process.
     fn destroy(&self, slot: usize) -> Result<(), LogError> {
         let process = self.processes[slot].as_ref().expect("it runs");
@@ -263,7 +272,11 @@ impl Cluster {
         let begun = Instant::now();
         let mut slot = 0;
         loop {
-            assert!(begun.elapsed() < TIME_LIMIT, "{text} was not appended");
+            assert!(
+                begun.elapsed() < TIME_LIMIT,
+                "{text} was not appended: {}",
+                self.describe()
+            );
             if self.processes[slot].is_none() {
                 slot = (slot + 1) % REPLICAS;
                 continue;
@@ -311,6 +324,22 @@ impl Cluster {
                 self.read(slot)
             );
             std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    fn wait_until_stopped(&self) {
+        let is_running = |process: &Process| {
+            let shard = process.registry.shard(SHARD, INITIAL_STATE);
+            shard.group().is_running()
+        };
+        let begun = Instant::now();
+        while self.processes.iter().flatten().any(is_running) {
+            assert!(
+                begun.elapsed() < TIME_LIMIT,
+                "a group does not stop: {}",
+                self.describe()
+            );
+            std::thread::sleep(Duration::from_millis(10));
         }
     }
 
@@ -658,25 +687,30 @@ fn an_idle_group_stops_and_resumes_without_an_election() {
     let cluster = Cluster::bootstrapped_with(REPLICAS, limits);
     let mut appended = vec![cluster.append("a")];
     cluster.wait_for_all(&appended);
-    let is_running = |slot: usize| {
-        let process = cluster.processes[slot].as_ref().expect("it runs");
-        process
-            .registry
-            .shard(SHARD, INITIAL_STATE)
-            .group()
-            .is_running()
-    };
-    let begun = Instant::now();
-    while (0..REPLICAS).any(is_running) {
-        assert!(begun.elapsed() < TIME_LIMIT, "a group does not stop");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    cluster.wait_until_stopped();
     // The same replica leads immediately. After an election, it could be any.
     cluster
         .try_append(0, records(&["b"]))
         .expect("it leads still");
     appended.push((1, "b".to_owned()));
     cluster.wait_for_all(&appended);
+}
+
+/// As when a message arrives while the group stops: the stop unregisters it before the start is complete.
+#[test]
+fn a_group_that_started_unregistered_stops_when_idle() {
+    let limits = ShardLimits {
+        idle_after: Duration::from_millis(100),
+        ..ShardLimits::default()
+    };
+    let cluster = Cluster::bootstrapped_with(REPLICAS, limits);
+    cluster.wait_for_all(&[cluster.append("a")]);
+    cluster.wait_until_stopped();
+    for slot in 0..REPLICAS {
+        // On a follower, this fails and leaves the group running.
+        let _ = cluster.run(slot, |shard| async move { shard.group().start().await });
+    }
+    cluster.wait_until_stopped();
 }
 
 /// Others may have entries of its last leadership that its own disk lost. It would write different ones in their place.
@@ -735,6 +769,35 @@ fn a_lost_disk_is_replaced_and_refilled() {
     appended.push(cluster.append("with it"));
     cluster.start(0);
     cluster.wait_for_all(&appended);
+}
+
+/// The others then have the new membership in their logs, but have applied only the joint one, which needs the lost disk.
+#[test]
+fn a_leader_is_replaced_if_it_dies_right_after_a_change_of_the_replicas() {
+    for _ in 0..3 {
+        let mut cluster = Cluster::new();
+        let mut appended = vec![cluster.append("a")];
+        cluster.kill(2);
+        cluster.lose_disk(2);
+        cluster.start(2);
+        let desired: Vec<_> = (0..REPLICAS).map(|slot| cluster.replica(slot)).collect();
+        let begun = Instant::now();
+        // Without a pause: the commit index follows the entry within milliseconds.
+        let leader = (0..2).cycle().find(|slot| {
+            assert!(
+                begun.elapsed() < TIME_LIMIT,
+                "the replicas were not changed"
+            );
+            let desired = desired.clone();
+            let changed = cluster.run(*slot, |shard| async move {
+                shard.change_replicas(&desired).await
+            });
+            matches!(changed, Ok(true))
+        });
+        cluster.kill(leader.expect("the slots repeat"));
+        appended.push(cluster.append("b"));
+        cluster.wait_for_all(&appended);
+    }
 }
 
 #[test]

@@ -276,27 +276,8 @@ impl Namespace {
             failures,
             apply_cache: ApplyCache::default(),
         };
-        let (mut versions, mut faults) = (catalog.subscribe(), health.subscribe());
-        let mut pool_conditions = None;
-        loop {
-            versions.mark_unchanged();
-            faults.mark_unchanged();
-            restore_shards(&catalog, &streams).await;
-            let decisions = streams::reconcile(&streams, pool_conditions.as_ref()).await;
-            pool_conditions = pools::reconcile(&pools, &decisions.placements).await;
-            streams::write_statuses(&streams, decisions, pool_conditions.as_ref()).await;
-            metrics.reconciles.inc();
-            let interval = if pools.is_rolling_out() {
-                ROLLOUT_INTERVAL
-            } else {
-                RECONCILE_INTERVAL
-            };
-            tokio::select! {
-                _ = timeout(interval, versions.changed()) => {}
-                _ = faults.changed() => {}
-            }
-            tokio::time::sleep(DEBOUNCE).await;
-        }
+        reconcile_streams_and_pools(&streams, &pools, &metrics.reconciles).await;
+        Ok(())
     }
 
     fn prometheus(&self) -> anyhow::Result<Option<Prometheus>> {
@@ -330,6 +311,36 @@ impl Namespace {
         Ok(KubernetesCatalog::new(
             client, place, clock, account, limits,
         ))
+    }
+}
+
+/// Runs until dropped.
+async fn reconcile_streams_and_pools(
+    streams: &StreamController,
+    pools: &PoolController,
+    reconciles: &prometheus::IntCounter,
+) {
+    let catalog = &streams.catalog;
+    let (mut versions, mut faults) = (catalog.subscribe(), streams.health.subscribe());
+    let mut pool_conditions = None;
+    loop {
+        versions.mark_unchanged();
+        faults.mark_unchanged();
+        restore_shards(catalog, streams).await;
+        let decisions = streams::reconcile(streams, pool_conditions.as_ref()).await;
+        pool_conditions = pools::reconcile(pools, &decisions.placements).await;
+        streams::write_statuses(streams, decisions, pool_conditions.as_ref()).await;
+        reconciles.inc();
+        let interval = if pools.is_rolling_out() {
+            ROLLOUT_INTERVAL
+        } else {
+            RECONCILE_INTERVAL
+        };
+        tokio::select! {
+            _ = timeout(interval, versions.changed()) => {}
+            _ = faults.changed() => {}
+        }
+        tokio::time::sleep(DEBOUNCE).await;
     }
 }
 

@@ -80,6 +80,7 @@ class Installation:
         self.endpoint = f"http://127.0.0.1:{self.port}"
         #: The address of each shard pod.
         self.pods = {f"shared-shards-{index}": f"10.{api.state.addresses.number}.254.{index + 1}" for index in range(pods)}
+        self.shard_program = binary()
         #: The admin port of each process.
         self.admin_ports = {name: free_port() for name in ("operator", *self.pods, "gateway", "worker")}
 
@@ -92,10 +93,15 @@ class Installation:
         for pod, address in self.pods.items():
             network.add_host_address(self.api.state, address)
             self.start_pod(pod)
+        self.start_gateway("--allow-anonymous")
+        self._start("worker", "worker", "--pod-name=worker", f"--endpoint-url={self.endpoint}")
+
+    def start_gateway(self, access: str) -> None:
+        """Replaces a running one. `access` is the flag that says who may call it."""
+        self.kill("gateway")
         new_streams = ("--default-pool=shared", "--default-replication-factor=1")
         port = f"--shard-port={self.shard_port}"
-        self._start("gateway", "gateway", f"--listen=127.0.0.1:{self.port}", "--allow-anonymous", port, *new_streams)
-        self._start("worker", "worker", "--pod-name=worker", f"--endpoint-url={self.endpoint}")
+        self._start("gateway", "gateway", f"--listen=127.0.0.1:{self.port}", access, port, *new_streams)
 
     def start_operator(self, prometheus: str) -> None:
         """Replaces a running one."""
@@ -103,13 +109,16 @@ class Installation:
         autoscaler = (f"--prometheus-url={prometheus}", "--autoscaling-interval=1")
         self._start("operator", "--pod-name=operator", "--shard-image=none", f"--shard-port={self.shard_port}", *autoscaler)
 
+    def data_directory(self, pod: str) -> Path:
+        return self.api.directory / self.namespace / pod
+
     def start_pod(self, pod: str) -> None:
-        data = self.api.directory / self.namespace / pod
+        data = self.data_directory(pod)
         ports = (f"--listen={self.pods[pod]}:{self.shard_port}", f"--shard-port={self.shard_port}")
         self._start(pod, "shard", f"--pod-name={pod}", f"--data-dir={data}", *ports)
 
     def _start(self, name: str, *arguments: str) -> None:
-        program = f"{binary()}-operator" if name == "operator" else binary()
+        program = f"{binary()}-operator" if name == "operator" else self.shard_program if name in self.pods else binary()
         shared = (f"--namespace={self.namespace}", f"--admin-listen=127.0.0.1:{self.admin_ports[name]}")
         environment = {"KUBECONFIG": str(self.api.state.kubeconfig)}
         processes.start(self.api.state, self._process(name), [program, *arguments, *shared], environment)

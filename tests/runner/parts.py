@@ -160,6 +160,14 @@ PARTS = (
         nightly=True,
     ),
     Part(
+        "health",
+        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 health",
+        Lane.WAITING,
+        (*KUBERNETES, "tests/dashboards", "tests/health", "tests/releases/archive.py"),
+        (*BUILT, "kubernetes"),
+        nightly=True,
+    ),
+    Part(
         "upgrade",
         "tools/setup/packages.sh java && tools/setup/pytest.sh 0 upgrade",
         Lane.CLUSTER,

@@ -1,0 +1,248 @@
+"""Conditions, metrics, `anabranch status` and the console agree with what clients see while shard pods fail."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import time
+import urllib.request
+from types import SimpleNamespace
+
+import pytest
+
+from dashboards.installation import ApiServer, Installation
+from harness import credentials
+from harness import kinesis as k
+from harness.conditions import DELAY_SECONDS, ReadyWatch, disagreements
+from harness.console import Console
+from harness.server import binary
+from harness.traffic import Producer, spread
+from releases import archive
+
+PODS = [f"shared-shards-{ordinal}" for ordinal in range(3)]
+TABLES = "anabranch.internal.tables"
+OWNER = {"access_key": credentials.OWNER.access_key, "secret_key": credentials.OWNER.secret_key}
+
+
+@pytest.fixture(scope="module")
+def api():
+    with ApiServer() as running:
+        yield running
+
+
+@pytest.fixture
+def installation(api):
+    """Not started yet."""
+    made = Installation(api, k.unique_name("health"), pods=3)
+    yield made
+    print(made.log_tail(10))
+    for name in made.admin_ports:
+        made.kill(name)
+
+
+def create_stream(installation, name, shards, factor):
+    spec = {"shards": shards, "pool": "shared", "replication": {"factor": factor}}
+    stream = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": name}, "spec": spec}
+    installation.apply(json.dumps(stream))
+    installation.wait_ready(f"datastream/{name}")
+
+
+def get(installation, *arguments):
+    return installation.kubectl.get(*arguments, f"--namespace={installation.namespace}")
+
+
+def condition_of(found, kind):
+    return next((it for it in found.get("status", {}).get("conditions", []) if it["type"] == kind), {})
+
+
+def condition(installation, kind, name="datastream/orders"):
+    return condition_of(get(installation, name), kind)
+
+
+def shards(installation, selector="anabranch.dev/stream=orders"):
+    return get(installation, "shards", "--selector", selector)["items"]
+
+
+def soon(what, question):
+    began = time.monotonic()
+    k.eventually(lambda: question() or time.sleep(0.25), seconds=DELAY_SECONDS, what=what)
+    print(f"{what}: after {time.monotonic() - began:.1f} s")
+
+
+def says(installation, kind, status, name="datastream/orders"):
+    soon(f"{kind}={status} of {name}", lambda: condition(installation, kind, name).get("status") == status)
+    return condition(installation, kind, name)["message"]
+
+
+def metrics(installation, stream="orders"):
+    """Shards that are under-replicated, unavailable and lost."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{installation.admin_ports['operator']}/metrics", timeout=10) as response:
+        text = response.read().decode()
+    found = dict(re.findall(rf'^anabranch_operator_shards_(\w+)\{{.*stream="{stream}".*\}} (\d+)$', text, re.M))
+    return [int(found.get(name, -1)) for name in ("under_replicated", "unavailable", "lost")]
+
+
+def status(installation, *arguments):
+    keys = {"AWS_ACCESS_KEY_ID": OWNER["access_key"], "AWS_SECRET_ACCESS_KEY": OWNER["secret_key"]}
+    command = [binary(), "status", *arguments, "--endpoint-url", installation.endpoint]
+    done = subprocess.run(command, env=keys, capture_output=True, text=True, timeout=DELAY_SECONDS)
+    assert done.returncode == 0, done.stderr
+    print(done.stdout)
+    return done.stdout
+
+
+def accepts_connections(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def create_table(installation):
+    k.eventually(lambda: accepts_connections(installation.port), what="the gateway")
+    k.client(installation, "dynamodb", **OWNER, retries={"total_max_attempts": 5}).create_table(
+        TableName="app",
+        KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+
+
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("pods", ["current", "743f1a3"])
+def test_a_killed_and_a_frozen_pod_are_reported_in_time(installation, pods):
+    if pods != "current":
+        installation.shard_program = str(archive.built(pods) / "bin" / "anabranch")
+    installation.start("")
+    create_stream(installation, "orders", 3, 3)
+    producer = Producer(k.client(installation), "orders", 200, keys=spread())
+    with producer, ReadyWatch(lambda: condition(installation, "Ready")) as watch:
+        installation.kill(PODS[2])
+        assert f"has 2 of 3 ({PODS[2]} is unreachable)" in says(installation, "Degraded", "True")
+        assert PODS[2] in says(installation, "Degraded", "True", "shardpool/shared")
+        soon("the metrics count", lambda: metrics(installation) == [3, 0, 0])
+        soon("the shards say it", lambda: all(condition_of(it, "Degraded")["status"] == "True" for it in shards(installation)))
+        assert {it["status"]["leader"] for it in shards(installation)} <= set(PODS[:2])
+        assert condition(installation, "Ready")["status"] == "True"
+        assert f"2 of 3 replicas are caught up: {PODS[2]} is unreachable" in status(installation, "orders")
+
+        os.kill(installation.pid(PODS[1]), signal.SIGSTOP)
+        try:
+            assert "no majority" in says(installation, "Ready", "False")
+            soon("no shard names a leader", lambda: not any("leader" in it["status"] for it in shards(installation)))
+            soon("the metrics count", lambda: metrics(installation) == [3, 3, 0])
+            assert re.search(r"^orders .* ERROR: .*No majority", status(installation), re.M)
+            listed = status(installation, "--pods")
+            assert re.search(rf"^{PODS[1]} +unknown +unknown +0 of 3 +0 +ERROR: Unreachable", listed, re.M)
+            assert re.search(rf"^{PODS[0]} +[\d,]+ MiB +[\d,]+ .iB +3 of 3 +0 +Healthy", listed, re.M)
+            assert condition(installation, "DataLost")["status"] == "False"
+            time.sleep(DELAY_SECONDS)
+        finally:
+            os.kill(installation.pid(PODS[1]), signal.SIGCONT)
+        installation.start_pod(PODS[2])
+        says(installation, "Ready", "True")
+        says(installation, "Degraded", "False")
+        soon("every shard names a leader", lambda: all("leader" in it["status"] for it in shards(installation)))
+        soon("the metrics count", lambda: metrics(installation) == [0, 0, 0])
+    assert disagreements(watch.samples, [[it.at for it in producer.acknowledged.values()]]) == []
+
+
+def test_busy_idle_and_unused_shards_do_not_flap(installation):
+    installation.start("")
+    names = ["orders", "idle", "unused"]
+    for name in names:
+        create_stream(installation, name, 4, 3)
+    kinesis = k.client(installation)
+    kinesis.put_records(StreamName="idle", Records=[{**spread()(number), "Data": b"x"} for number in range(20)])
+    soon("all shards are observed", lambda: all(condition_of(it, "Ready") for it in shards(installation, "")))
+
+    def changes():
+        """A condition that flaps gets a new time."""
+        found = get(installation, "datastreams,shards")["items"]
+        return {it["metadata"]["name"]: [condition_of(it, kind) for kind in ("Ready", "Degraded")] for it in found}
+
+    before = changes()
+    assert all([it["status"] for it in both] == ["True", "False"] for both in before.values()), before
+    with Producer(kinesis, "orders", 2_000, keys=spread(), interval=0.01):
+        time.sleep(30)
+        installation.start_operator("")
+        # Until the new operator has the Lease, and longer than a group takes to stop.
+        k.eventually(lambda: time.sleep(2) or metrics(installation) == [0, 0, 0], what="the next operator")
+        for _ in range(10):
+            assert json.loads(status(installation, "--pods", "--output=json"))["Faults"] == []
+            time.sleep(2)
+    assert changes() == before
+
+
+def test_lost_volumes_are_reported(installation):
+    installation.start("")
+    create_stream(installation, "orders", 1, 3)
+    k.client(installation).put_record(StreamName="orders", PartitionKey="k", Data=b"x")
+
+    def lose(*pods):
+        for pod in pods:
+            installation.kill(pod)
+        for pod in pods:
+            shutil.rmtree(installation.data_directory(pod))
+            installation.start_pod(pod)
+
+    lose(*PODS[1:])
+    assert "most replicas of shardId-000000000000 (0…" in says(installation, "DataLost", "True")
+    assert condition(installation, "Ready")["reason"] == "DiskLost"
+    soon("the metrics count", lambda: metrics(installation) == [1, 1, 1])
+    lose(PODS[0])
+    soon("all are lost", lambda: "are lost with the volumes" in condition(installation, "DataLost")["message"])
+    assert "The records are lost" in status(installation, "orders")
+
+
+def test_the_tables_follow_the_highest_replication_factor(installation):
+    installation.start("")
+    create_table(installation)
+    (tables,) = shards(installation, "anabranch.dev/internal=true")
+    (first,) = tables["spec"]["replicas"]
+    create_stream(installation, "orders", 1, 3)
+    k.eventually(lambda: shards(installation, "anabranch.dev/internal=true")[0]["status"]["voters"] == PODS, what="three voters")
+    installation.kill(first)
+    soon("the metrics count", lambda: metrics(installation, TABLES) == [1, 0, 0])
+    dynamodb = k.client(installation, "dynamodb", retries={"total_max_attempts": 5})
+    assert dynamodb.list_tables()["TableNames"] == ["app"]
+
+
+def test_status_and_the_console_work_without_the_tables(installation, tmp_path):
+    installation.start("")
+    create_table(installation)
+    create_stream(installation, "orders", 1, 1)
+    (of_tables,) = shards(installation, "anabranch.dev/internal=true")[0]["spec"]["replicas"]
+    (of_orders,) = shards(installation)[0]["spec"]["replicas"]
+    assert of_tables != of_orders
+    installation.kill("worker")
+    installation.start_gateway(f"--credentials={credentials.write(tmp_path / 'keys.yaml')}")
+
+    def signed_in(key):
+        console = Console(SimpleNamespace(admin_port=installation.admin_ports["gateway"]))
+        assert console.request("POST", "session", {"AccessKeyId": key.access_key, "SecretAccessKey": key.secret_key})[0] == 200
+        return console
+
+    k.eventually(lambda: accepts_connections(installation.port), what="the new gateway")
+    earlier, ended = signed_in(credentials.OWNER), signed_in(credentials.OWNER)
+    cookie = ended.cookie
+    assert ended.request("DELETE", "session")[0] == 204
+    assert signed_in(credentials.ONE_STREAM).call("ListPodStatus")["Pods"] == []
+
+    installation.kill(of_tables)
+    time.sleep(1)
+    shown = status(installation, "orders")
+    assert f"Lease tables and pipes: No majority of the replicas is reachable, so puts and reads fail: {of_tables}" in shown
+    assert "shardId-000000000000" in shown
+    assert TABLES in status(installation, "--pods")
+    assert ended.request("POST", "ListPodStatus", cookie=cookie)[0] == 401
+    assert earlier.request("GET", "session")[0] == 401, "it may have ended too"
+    console = signed_in(credentials.OWNER)
+    assert [it["StreamName"] for it in console.call("ListStreamStatus")["Streams"]] == ["orders"]
+    levels = {it["PodName"]: it["Level"] for it in console.call("ListPodStatus")["Pods"]}
+    assert levels == {pod: "Error" if pod == of_tables else "Ok" for pod in PODS}
+
+    installation.start_pod(of_tables)
+    soon("the earlier session continues", lambda: earlier.request("GET", "session")[0] == 200)
+    assert ended.request("POST", "ListPodStatus", cookie=cookie)[0] == 401

@@ -174,3 +174,25 @@ def test_a_phone_needs_no_sideways_scrolling(page, console, clicks):
     page.set_viewport_size({"width": 360, "height": 740})
     for screen in open_screens(page, console):
         assert page.evaluate("document.documentElement.scrollWidth") <= 360, screen
+
+
+def test_pods_are_shown_with_their_disks_and_their_shards(page, console):
+    page.goto(f"{console}/")
+    page.get_by_role("link", name="Pods").click()
+    expect(page.get_by_text("A single server has none")).to_be_visible()
+
+    # An answer of a cluster, as tests/health checks it.
+    down = {"PodName": "shared-shards-1", "Level": "Error", "State": "Unreachable", "UsedBytes": None, "FreeBytes": None}
+    up = {"PodName": "shared-shards-0", "Level": "Ok", "State": "Healthy", "UsedBytes": 3 << 30, "FreeBytes": 7 << 30}
+    pods = [{**down, "Replicas": 4, "CaughtUp": 0, "Leaders": 0}, {**up, "Replicas": 4, "CaughtUp": 4, "Leaders": 2}]
+    fault = {"StreamName": "orders", "ShardId": SHARD, "Level": "Warning", "Text": "2 of 3 replicas are caught up."}
+    page.route("**/ListPodStatus", lambda route: route.fulfill(json={"Pods": pods, "Faults": [fault], "FaultCount": 4}))
+    page.set_viewport_size({"width": 360, "height": 740})
+    page.reload()
+    expect(page.get_by_role("row", name=re.compile("shared-shards-1.*Unreachable unknown unknown 0 of 4"))).to_be_visible()
+    link = page.get_by_role("link", name=re.compile("orders, shard"))
+    expect(link).to_have_attribute("href", f"/console/streams/orders/shards/{SHARD}")
+    expect(page.get_by_text("And 3 more shards.")).to_be_visible()
+    assert page.evaluate("document.documentElement.scrollWidth") <= 360
+    found = Axe().run(page)
+    assert found.violations_count == 0, found.generate_report()

@@ -32,7 +32,13 @@ ZERO = {
     "AnabranchConsumerLagUnknown",
     "AnabranchPrometheusUnavailable",
     "AnabranchLoadUnknown",
+    "AnabranchUnderReplicated",
+    "AnabranchNoMajority",
+    "AnabranchDataLost",
+    "AnabranchDiskFilling",
 }
+#: No process here has a certificate.
+WITHOUT_VALUE = {"AnabranchCertificateExpiring"}
 
 MANIFEST = """
 apiVersion: anabranch.dev/v1alpha1
@@ -113,8 +119,17 @@ def test_rules_have_values(prometheus: Prometheus) -> None:
     assert rules
     for rule in rules:
         value = re.sub(r" [<>=]+ [\d.* ]+$", "", rule["query"])
-        wait_for_value(prometheus, value, is_zero=rule["name"] in ZERO)
+        if rule["name"] not in WITHOUT_VALUE:
+            wait_for_value(prometheus, value, is_zero=rule["name"] in ZERO)
         assert rule["health"] == "ok", rule
+
+
+def test_no_alert_on_health_is_pending(prometheus: Prometheus) -> None:
+    def pending() -> list:
+        return prometheus.query('ALERTS{alertname=~"Anabranch(UnderReplicated|NoMajority|DataLost|.*Down|DiskFilling|Cert.*)"}')
+
+    wait_for_value(prometheus, "namespace:anabranch_operator_reconciles:increase3m", is_zero=False)
+    eventually(lambda: not pending(), seconds=40, what="no such alert")
 
 
 def wait_for_value(prometheus: Prometheus, expression: str, *, is_zero: bool) -> None:

@@ -28,8 +28,8 @@ export function PodsPage() {
 function PodTable({ pods }: { pods: Pod[] }) {
   const size = (value: number | null) => (value === null ? 'unknown' : bytes(value));
   return (
-    <section class="card" aria-label="Shard pods">
-      <div class="scroll">
+    <section class="card">
+      <div class="scroll" role="region" aria-label="Shard pods" tabIndex={0}>
         <table class="table">
           <thead>
             <tr>

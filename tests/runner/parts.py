@@ -215,7 +215,7 @@ PARTS = (
     ),
     check("generated", "tests/boundaries/generated.sh", *GENERATED, needs=("rocksdb", "python")),
     check("lints", f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
-    check("unit", "tools/setup/unit.sh", *WORKSPACE, needs=("rocksdb", "python")),
+    check("unit", "tools/setup/unit.sh", *WORKSPACE, "tests/chart/operator-network.json", needs=("rocksdb", "python")),
     Part("simulation", "tests/simulation/run", inputs=(*RUST, "tests/simulation"), needs=("rocksdb",)),
     # One test at a time, because it measures the memory of its process.
     Part(

@@ -45,16 +45,24 @@ def upgrade(installation):
     )
     assert done.returncode == 0, done.stderr
 
-    def is_upgraded(pod):
+    installation.kubectl("wait", "shardpools", "--all", f"--for=jsonpath={{.status.image}}={image.name()}", "--timeout=900s")
+    installation.until("every pod runs the new image", lambda: all_run(installation, image.name()), 300)
+
+
+def roll_back(installation):
+    done = installation.run_helm("rollback")
+    assert done.returncode == 0, done.stderr
+    installation.until("every pod runs the release", lambda: all_run(installation, f"localhost/anabranch:{RELEASE}"), 900)
+
+
+def all_run(installation, name):
+    def runs(pod):
         states = pod["status"].get("containerStatuses", [{}])
-        return pod["spec"]["containers"][0]["image"] == image.name() and all(state.get("ready") for state in states)
+        return pod["spec"]["containers"][0]["image"] == name and all(state.get("ready") for state in states)
 
-    def are_all_upgraded():
-        pods = [pod for pod in installation.get("pods")["items"] if pod["status"]["phase"] != "Succeeded"]
-        sets = installation.get("statefulsets")["items"]
-        return all(map(is_upgraded, pods)) and all(it["status"].get("readyReplicas") == it["spec"]["replicas"] for it in sets)
-
-    installation.until("every pod runs the new image", are_all_upgraded, 900)
+    pods = [pod for pod in installation.get("pods")["items"] if pod["status"]["phase"] != "Succeeded"]
+    sets = installation.get("statefulsets")["items"]
+    return all(map(runs, pods)) and all(it["status"].get("readyReplicas") == it["spec"]["replicas"] for it in sets)
 
 
 def acknowledged(*loads):
@@ -123,3 +131,9 @@ def test_no_put_fails_and_consumers_keep_their_positions(installation, tmp_path)
     installation.until("the pipe has delivered everything", lambda: expected <= set(copied(installation)), 300)
     # A pipe delivers at least once, but it repeats only what came after its last checkpoint.
     assert {data: count for data, count in copied(installation).items() if data in early} == dict.fromkeys(early, 1)
+
+    # The release has the same data format, so there is a way back.
+    with Load(installation, STREAM) as again:
+        roll_back(installation)
+    assert not again.failures, again.failures[:3]
+    assert acknowledged(load, again) <= {record for records in installation.records(STREAM).values() for record in records}

@@ -392,7 +392,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid` or `Reconciled`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled` or `RecoveryNeeded`.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -415,6 +415,41 @@ spec:
                 description: The generation of the spec that this status is based on.
                 format: int64
                 type: integer
+              orphanedLogs:
+                description: 'Logs on the volumes that no `DataStream` uses, by stream: at most 100. Absent until every volume has been read once.'
+                items:
+                  description: The logs of one deleted or lost stream.
+                  properties:
+                    id:
+                      description: The value for the annotation `anabranch.dev/delete-logs`.
+                      type: string
+                    lastWrite:
+                      description: Time of the last write. Absent if the logs never had a record.
+                      format: date-time
+                      maxLength: 64
+                      type: string
+                    pods:
+                      description: The pods with a log.
+                      items:
+                        type: string
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    shards:
+                      description: Number of shards with a log.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    streamName:
+                      description: The stream's name in the Kinesis API.
+                      type: string
+                  required:
+                  - id
+                  - pods
+                  - shards
+                  - streamName
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               pods:
                 default: 0
                 description: Desired number of pods.

@@ -24,8 +24,7 @@ tls:
   only: true
 
 internalTls:
-  secretName: between-pods
-  mode: Strict
+  managed: true
 
 pool:
   minReplicas: 3

@@ -239,9 +239,12 @@ tls:
 
 # Mutual TLS between gateways, shard pods and the operator.
 internalTls:
+  # Let the operator issue and renew the certificate. One upgrade turns it on: pods accept plain text until all have been
+  # replaced. PRODUCTION: set this or secretName.
+  managed: false
   # A Secret with tls.crt, tls.key and ca.crt, for example from cert-manager. All components use the same certificate, as
   # servers and as clients. Its DNS name must be serverName. Renewed certificates take effect without a restart.
-  # Empty: no TLS between pods, so only NetworkPolicies control access. PRODUCTION: without it, records cross the network
+  # Without it or managed, only NetworkPolicies control access, and records cross the network
   # between nodes unencrypted. If the cluster does not enforce NetworkPolicies, any pod can read and write them.
   secretName: ""
   # Strict: accept only TLS. Permissive: also accept plain text. To turn TLS on or off in a running installation, first upgrade

@@ -124,6 +124,11 @@ async fn run_as_leader(
             }
         }
     };
+    let tls = if settings.internal_tls_managed {
+        installations::certificates_from_secret(&process, &own, &settings, shutdown).await?
+    } else {
+        tls
+    };
     let own = Namespace {
         process: Arc::clone(&process),
         name: own,

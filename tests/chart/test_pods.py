@@ -24,7 +24,7 @@ def env(documents: list[dict], component: str) -> dict:
     return {it["name"]: it.get("value") for it in pod_template(documents, component)["spec"]["containers"][0]["env"]}
 
 
-@pytest.mark.parametrize(("user", "expected"), [("platform", None), (1000680000, 1000680000)])
+@pytest.mark.parametrize(("user", "expected"), [("platform", None), (1000680000, 1000680000), ("1000", 1000)])
 def test_all_pods_have_the_chosen_user(user, expected):
     documents = with_values({**ALL_PODS, "podUser": user})
     assert len(pods(documents)) == 6
@@ -45,7 +45,12 @@ def test_all_pods_listen_on_the_chosen_address(address, host):
 
 def test_all_components_take_the_same_pod_values():
     volume, mount = {"name": "ca", "configMap": {"name": "ca"}}, {"name": "ca", "mountPath": "/mnt/ca"}
-    own = {"podLabels": {"tier": "own"}, "podAnnotations": {"mesh": "off"}, "extraVolumes": [volume], "extraVolumeMounts": [mount]}
+    own = {
+        "podLabels": {"tier": "own"},
+        "podAnnotations": {"mesh": "off"},
+        "extraVolumes": [volume],
+        "extraVolumeMounts": [mount],
+    }
     common = {"tier": "all", "team": "shop"}
     documents = with_values({"commonLabels": common, **dict.fromkeys(("gateway", "worker", "operator", "pool"), own)})
     for component in ("gateway", "worker", "operator"):

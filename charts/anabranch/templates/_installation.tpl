@@ -34,12 +34,13 @@ pod-labels: {{ toJson . | quote }}
 {{- with .Values.encryption.keysSecretName }}
 encryption-keys-secret: {{ . | quote }}
 {{- end }}
-{{- with .Values.internalTls }}
-{{- if .secretName }}
-internal-tls-secret: {{ .secretName | quote }}
-internal-tls-mode: {{ .mode }}
-internal-tls-name: {{ .serverName | quote }}
+{{- with include "anabranch.internalTlsSecret" . }}
+internal-tls-secret: {{ . | quote }}
+internal-tls-mode: {{ include "anabranch.internalTlsMode" $ }}
+internal-tls-name: {{ $.Values.internalTls.serverName | quote }}
 {{- end }}
+{{- if .Values.internalTls.managed }}
+internal-tls-managed: "true"
 {{- end }}
 {{- if .Values.prometheus.install }}
 prometheus-service: {{ include "anabranch.fullname" . }}-prometheus

@@ -1,35 +1,70 @@
 {{/* Mutual TLS between pods. */}}
-{{- define "anabranch.internalTlsEnv" -}}
+
+{{/* The Secret with the certificate. Empty without TLS. */}}
+{{- define "anabranch.internalTlsSecret" -}}
+{{- if .Values.internalTls.managed -}}
+{{- include "anabranch.fullname" . }}-internal-tls
+{{- else -}}
+{{- .Values.internalTls.secretName -}}
+{{- end -}}
+{{- end -}}
+
+{{/* With Auto, the operator tells the pods when to stop accepting plain text. */}}
+{{- define "anabranch.internalTlsMode" -}}
 {{- with .Values.internalTls -}}
-{{- if .secretName -}}
+{{- if and .managed (eq .mode "Strict") }}Auto{{ else if or .managed .secretName }}{{ .mode }}{{ else }}Off{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "anabranch.internalTlsEnv" -}}
+{{- if include "anabranch.internalTlsSecret" . -}}
 - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
-- {name: ANABRANCH_INTERNAL_TLS_MODE, value: {{ .mode }}}
-- {name: ANABRANCH_INTERNAL_TLS_NAME, value: {{ .serverName | quote }}}
-{{- end }}
+- {name: ANABRANCH_INTERNAL_TLS_MODE, value: {{ include "anabranch.internalTlsMode" . }}}
+- {name: ANABRANCH_INTERNAL_TLS_NAME, value: {{ .Values.internalTls.serverName | quote }}}
 {{- end -}}
 {{- end -}}
 
 {{- define "anabranch.internalTlsMount" -}}
-{{- if .Values.internalTls.secretName -}}
+{{- if include "anabranch.internalTlsSecret" . -}}
 - {name: internal-tls, mountPath: /etc/anabranch/internal-tls, readOnly: true}
 {{- end }}
 {{- end -}}
 
+{{/* With `items`, the kubelet starts no container before the operator has filled the Secret. */}}
 {{- define "anabranch.internalTlsVolume" -}}
-{{- with .Values.internalTls.secretName -}}
-- {name: internal-tls, secret: {secretName: {{ . | quote }}, defaultMode: 0440}}
+{{- with include "anabranch.internalTlsSecret" . -}}
+- name: internal-tls
+  secret:
+    secretName: {{ . | quote }}
+    defaultMode: 0440
+    {{- if $.Values.internalTls.managed }}
+    items:
+      {{- range list "ca.crt" "tls.crt" "tls.key" "mode" }}
+      - {key: {{ . }}, path: {{ . }}}
+      {{- end }}
+    {{- end }}
 {{- end }}
 {{- end -}}
 
-{{/* An operator that manages other namespaces keeps their certificates in memory. */}}
-{{- define "anabranch.certificatesMount" -}}
-{{- if eq .Values.operator.watch "AllNamespaces" -}}
+{{/* The operator keeps the certificates that it issues, and those of other namespaces, in memory. */}}
+{{- define "anabranch.copiesCertificates" -}}
+{{- if or (eq .Values.operator.watch "AllNamespaces") .Values.internalTls.managed }}true{{ end -}}
+{{- end -}}
+
+{{- define "anabranch.operatorTlsMounts" -}}
+{{- if .Values.internalTls.secretName }}
+{{ include "anabranch.internalTlsMount" . }}
+{{- end }}
+{{- if include "anabranch.copiesCertificates" . }}
 - {name: certificates, mountPath: /run/anabranch}
 {{- end }}
 {{- end -}}
 
-{{- define "anabranch.certificatesVolume" -}}
-{{- if eq .Values.operator.watch "AllNamespaces" -}}
+{{- define "anabranch.operatorTlsVolumes" -}}
+{{- if .Values.internalTls.secretName }}
+{{ include "anabranch.internalTlsVolume" . }}
+{{- end }}
+{{- if include "anabranch.copiesCertificates" . }}
 - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 {{- end }}
 {{- end -}}
@@ -37,15 +72,27 @@
 {{/* Pods with plain text and pods with Strict cannot connect to each other. So a change between the two goes through Permissive, and
 only after all pods have been replaced. When the chart is rendered without a cluster, nothing is refused. */}}
 {{- define "anabranch.refuseTlsJump" -}}
-{{- $wanted := ternary .Values.internalTls.mode "Off" (ne .Values.internalTls.secretName "") -}}
+{{- if and .Values.internalTls.managed .Values.internalTls.secretName -}}
+{{- fail "internalTls.managed and internalTls.secretName are mutually exclusive: remove one of them" -}}
+{{- end -}}
+{{- $wanted := include "anabranch.internalTlsMode" . -}}
 {{- $gateway := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-gateway" (include "anabranch.fullname" .)) -}}
 {{- if and .Release.IsUpgrade $gateway -}}
 {{- $is := "Off" -}}
 {{- range (index $gateway.spec.template.spec.containers 0).env -}}
 {{- if eq .name "ANABRANCH_INTERNAL_TLS_MODE" }}{{ $is = .value }}{{ end -}}
 {{- end -}}
-{{- if and (ne $is $wanted) (ne $is "Permissive") (ne $wanted "Permissive") -}}
-{{- fail (printf "internalTls cannot change from %s to %s in one step, because pods with the two settings cannot connect to each other. First upgrade with internalTls.mode Permissive and a secretName, wait until all pods have been replaced, and then upgrade to this setting" $is $wanted) -}}
+{{- $own := printf "%s-internal-tls" (include "anabranch.fullname" .) -}}
+{{- range $gateway.spec.template.spec.volumes -}}
+{{- if and (eq .name "internal-tls") (ne $wanted "Off") -}}
+{{- if and (ne .secret.secretName (include "anabranch.internalTlsSecret" $)) (or $.Values.internalTls.managed (eq .secret.secretName $own)) -}}
+{{- fail "internalTls.managed cannot change while TLS is on, because pods with the two certificates do not trust each other. First turn TLS off, by way of internalTls.mode Permissive" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- $isGradual := or (eq $is "Permissive") (eq $wanted "Permissive") (and (eq $is "Off") (eq $wanted "Auto")) -}}
+{{- if and (ne $is $wanted) (not $isGradual) -}}
+{{- fail (printf "internalTls cannot change from %s to %s in one step, because pods with the two settings cannot connect to each other. First upgrade with internalTls.mode Permissive and a certificate, wait until all pods have been replaced, and then upgrade to this setting" $is $wanted) -}}
 {{- end -}}
 {{- if and (eq $is "Permissive") (ne $wanted "Permissive") -}}
 {{- if ne (int (dig "status" "updatedReplicas" 0 $gateway)) (int (dig "status" "replicas" 0 $gateway)) -}}

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_net::InternalTls;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -108,7 +107,7 @@ async fn run_while_leader(
 ) -> anyhow::Result<StopReason> {
     let shutdown = shutdown.child_token();
     let _cancel_on_return = shutdown.clone().drop_guard();
-    let tls = tls(process, name, settings, &shutdown).await?;
+    let tls = certificates::from_secret(process, name, settings, &shutdown).await?;
     let namespace = Namespace {
         process: Arc::clone(process),
         name: name.to_owned(),
@@ -127,21 +126,4 @@ async fn run_while_leader(
             Ok(StopReason::LeaseLost)
         }
     }
-}
-
-/// Client certificate for connections to the shard pods, if the installation uses TLS between pods.
-async fn tls(
-    process: &Process,
-    name: &str,
-    settings: &Settings,
-    shutdown: &CancellationToken,
-) -> anyhow::Result<Option<InternalTls>> {
-    let Some(secret) = &settings.internal_tls_secret else {
-        return Ok(None);
-    };
-    let (directory, refresh) = certificates::sync_secret(process, name, secret).await?;
-    let tls = InternalTls::open(&settings.internal_tls.in_directory(directory))?;
-    tokio::spawn(shutdown.clone().run_until_cancelled_owned(refresh));
-    tokio::spawn(shutdown.clone().run_until_cancelled_owned(tls.follow()));
-    Ok(Some(tls))
 }

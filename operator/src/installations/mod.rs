@@ -9,12 +9,14 @@
 //! ```
 
 mod certificates;
+mod issuer;
 mod managed_namespace;
 mod observe;
 mod plan;
 mod reconcile;
 mod settings;
 
+pub(crate) use certificates::from_secret as certificates_from_secret;
 pub(crate) use observe::CONFIG_MAP_NAME;
 pub use reconcile::{InstallationMetrics, run};
 pub use settings::Settings;

@@ -69,6 +69,25 @@ pub struct Settings {
     #[arg(long, value_name = "NAME", env = "ANABRANCH_INTERNAL_TLS_SECRET")]
     pub internal_tls_secret: Option<String>,
 
+    /// Whether the operator issues and renews the certificate in that Secret
+    #[arg(
+        long,
+        value_name = "true|false",
+        env = "ANABRANCH_INTERNAL_TLS_MANAGED",
+        default_value_t = false,
+        action = clap::ArgAction::Set
+    )]
+    pub internal_tls_managed: bool,
+
+    /// Time between the three steps of a renewal. Every pod must see a change of the Secret within it
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        env = "ANABRANCH_INTERNAL_TLS_RENEWAL_STEP",
+        default_value_t = 600
+    )]
+    pub internal_tls_renewal_step: u32,
+
     /// Additional flags for shard pods, such as --no-limits
     #[arg(
         long,

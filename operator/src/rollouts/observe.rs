@@ -47,14 +47,17 @@ pub(crate) fn rollout_pods(
     names.map(observe).collect()
 }
 
-/// Whether one side requires TLS between pods, and the other has none.
-fn is_incompatible(one: Option<&PodSpec>, other: Option<&PodSpec>) -> bool {
+/// Whether one side requires TLS between pods, and the other has none. A pod with `auto` may require it.
+fn is_incompatible(pod: Option<&PodSpec>, template: Option<&PodSpec>) -> bool {
     fn mode(spec: &PodSpec) -> Option<&str> {
         let mut args = spec.containers.iter().flat_map(|it| &it.args).flatten();
         args.find_map(|arg| arg.strip_prefix("--internal-tls-mode="))
     }
-    let modes = one.map(mode).zip(other.map(mode));
-    matches!(modes, Some((None, Some("strict")) | (Some("strict"), None)))
+    let modes = pod.map(mode).zip(template.map(mode));
+    matches!(
+        modes,
+        Some((None, Some("strict")) | (Some("strict" | "auto"), None))
+    )
 }
 
 pub(super) fn state(pod: &Pod) -> PodState {

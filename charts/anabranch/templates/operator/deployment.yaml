@@ -45,7 +45,7 @@ spec:
             {{- if .Values.internalTls.secretName }}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
             {{- end }}
-            {{- if eq .Values.operator.watch "AllNamespaces" }}
+            {{- if include "anabranch.copiesCertificates" . }}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             {{- end }}
             {{- include "anabranch.prometheusEnv" . | nindent 12 }}
@@ -59,11 +59,11 @@ spec:
             {{- toYaml .Values.operator.resources | nindent 12 }}
           securityContext:
             {{- include "anabranch.containerSecurity" . | nindent 12 }}
-          {{- with list (include "anabranch.prometheusMounts" .) (include "anabranch.internalTlsMount" .) (include "anabranch.certificatesMount" .) (include "anabranch.items" .Values.operator.extraVolumeMounts) | compact | join "\n" }}
+          {{- with list (include "anabranch.prometheusMounts" .) (include "anabranch.operatorTlsMounts" . | trim) (include "anabranch.items" .Values.operator.extraVolumeMounts) | compact | join "\n" }}
           volumeMounts:
             {{- . | nindent 12 }}
           {{- end }}
-      {{- with list (include "anabranch.prometheusVolumes" .) (include "anabranch.internalTlsVolume" .) (include "anabranch.certificatesVolume" .) (include "anabranch.items" .Values.operator.extraVolumes) | compact | join "\n" }}
+      {{- with list (include "anabranch.prometheusVolumes" .) (include "anabranch.operatorTlsVolumes" . | trim) (include "anabranch.items" .Values.operator.extraVolumes) | compact | join "\n" }}
       volumes:
         {{- . | nindent 8 }}
       {{- end }}

@@ -124,9 +124,9 @@ subjects:
   - kind: ServiceAccount
     name: {{ $operator }}
     namespace: {{ $operatorNamespace }}
-{{- if and (not .Values.operator.enabled) .Values.internalTls.secretName }}
+{{- if or .Values.internalTls.managed (and (not .Values.operator.enabled) .Values.internalTls.secretName) }}
 ---
-# The certificate for TLS between pods. An operator in this namespace would mount it.
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -137,8 +137,8 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [{{ .Values.internalTls.secretName | quote }}]
-    verbs: [get]
+    resourceNames: [{{ include "anabranch.internalTlsSecret" . | quote }}]
+    verbs: [get{{ if .Values.internalTls.managed }}, update{{ end }}]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -20,7 +20,8 @@ pub struct InternalTlsArgs {
     )]
     directory: Option<PathBuf>,
 
-    /// permissive: also allow connections without TLS, for enabling TLS in a running cluster
+    /// permissive: also allow connections without TLS, for enabling TLS in a running cluster. auto: as the file `mode`
+    /// in the directory says
     #[arg(
         long = "internal-tls-mode",
         value_name = "MODE",

@@ -9,7 +9,7 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
 use tracing::info;
 
-use super::{InternalTls, InternalTlsMode, Io};
+use super::{InternalTls, Io};
 use crate::connector::Connector;
 
 impl Connector for InternalTls {
@@ -31,14 +31,12 @@ impl InternalTls {
         let socket = open(address).await?;
         match connector.connect(self.name.clone(), socket).await {
             Ok(stream) => Ok(Box::new(stream)),
-            Err(error)
-                if self.mode == InternalTlsMode::Permissive && is_plain_http2_server(&error) =>
-            {
+            Err(error) if self.plain_text.is_allowed() && is_plain_http2_server(&error) => {
                 info!(
                     address,
                     "connected without TLS: the other process does not support it yet"
                 );
-                Ok(Box::new(open(address).await?))
+                Ok(self.plain(open(address).await?))
             }
             Err(error) => Err(error),
         }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tracing::warn;
 
-use super::{InternalTls, InternalTlsMode, Io};
+use super::{InternalTls, Io};
 use crate::connection_metrics::ConnectionMetrics;
 use crate::internal_tls::certificates::has_name;
 use crate::listener::accept;
@@ -120,10 +120,10 @@ impl InternalTls {
     }
 
     async fn handshake(&self, socket: TcpStream) -> Handshake {
-        if self.mode == InternalTlsMode::Permissive {
+        if self.plain_text.is_allowed() {
             let mut first = [0];
             if socket.peek(&mut first).await? == 1 && first[0] != TLS_HANDSHAKE {
-                return Ok((Box::new(socket), Protocol::Plain));
+                return Ok((self.plain(socket), Protocol::Plain));
             }
         }
         let acceptor = TlsAcceptor::from(self.certificates.current().server.clone());

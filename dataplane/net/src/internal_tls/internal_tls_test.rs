@@ -342,3 +342,37 @@ fn an_error_names_the_invalid_file_and_its_required_content() {
         &["use the certificate in DIR/tls.crt with the key in DIR/tls.key"],
     );
 }
+
+#[tokio::test]
+async fn plain_connections_end_when_the_mode_file_says_strict() {
+    let pod = Secret::by(&Authority::new("ours"));
+    let mode = pod.0.path().join("mode");
+    assert!(pod.open_as(InternalTlsMode::Auto).is_err(), "no file");
+    fs::write(&mode, "permissive").expect("written");
+    let tls = pod.open_as(InternalTlsMode::Auto).expect("valid");
+    let (at, old) = (
+        serve(Some(tls.clone())).await.address,
+        serve(None).await.address,
+    );
+    assert_eq!(reaches(&Tcp, at).await, Ok(()));
+    assert_eq!(reaches(&tls, old).await, Ok(()));
+    let mut open = TcpStream::connect(at).await.expect("connected");
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    open.write_all(preface).await.expect("sent");
+    open.read_u8().await.expect("the server's settings");
+
+    fs::write(&mode, "strict").expect("written");
+    let PlainText::AsInFile(file) = &tls.plain_text else {
+        panic!("the mode is not watched");
+    };
+    assert!(file.refresh().expect("valid"));
+    reaches(&Tcp, at).await.expect_err("a plain client");
+    reaches(&tls, old).await.expect_err("a plain server");
+    assert_eq!(reaches(&tls, at).await, Ok(()));
+    let empty_settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+    let _ = open.write_all(&empty_settings).await;
+    let mut rest = Vec::new();
+    let limit = std::time::Duration::from_secs(10);
+    let ended = tokio::time::timeout(limit, open.read_to_end(&mut rest)).await;
+    assert!(ended.is_ok(), "the open connection stays");
+}

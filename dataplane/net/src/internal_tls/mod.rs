@@ -9,6 +9,7 @@ mod args;
 mod certificates;
 mod connect;
 pub mod incoming;
+mod plain_text;
 
 #[cfg(test)]
 mod internal_tls_test;
@@ -27,6 +28,7 @@ use tonic::transport::server::Connected;
 use crate::CertificateMetrics;
 use crate::connector::{Connector, Tcp};
 use crate::internal_tls::certificates::CertificateFiles;
+use crate::internal_tls::plain_text::{PlainConnection, PlainText};
 use crate::watched_file::{RELOAD_INTERVAL, WatchedFile};
 
 /// Whether connections without TLS are allowed.
@@ -37,6 +39,8 @@ pub enum InternalTlsMode {
     /// For enabling TLS in a running cluster: processes without TLS can still connect, in both directions. An invalid
     /// certificate is refused in this mode too.
     Permissive,
+    /// As the file `mode` beside the certificate says. The operator writes it.
+    Auto,
 }
 
 impl fmt::Display for InternalTlsMode {
@@ -44,6 +48,7 @@ impl fmt::Display for InternalTlsMode {
         f.write_str(match self {
             Self::Strict => "strict",
             Self::Permissive => "permissive",
+            Self::Auto => "auto",
         })
     }
 }
@@ -62,7 +67,7 @@ pub struct InternalTlsOptions {
 #[derive(Clone)]
 pub struct InternalTls {
     certificates: Arc<WatchedFile<CertificateFiles>>,
-    mode: InternalTlsMode,
+    plain_text: PlainText,
     name: ServerName<'static>,
 }
 
@@ -85,7 +90,7 @@ impl InternalTls {
         })?;
         Ok(Self {
             certificates: Arc::new(certificates),
-            mode: options.mode,
+            plain_text: PlainText::open(options)?,
             name: options.name.clone(),
         })
     }
@@ -97,7 +102,16 @@ impl InternalTls {
 
     /// Reloads the files when they change. Never returns.
     pub fn follow(&self) -> impl Future<Output = ()> + Send + use<> {
-        Arc::clone(&self.certificates).follow(RELOAD_INTERVAL)
+        let certificates = Arc::clone(&self.certificates).follow(RELOAD_INTERVAL);
+        let mode = self.plain_text.clone().follow();
+        async move {
+            tokio::join!(certificates, mode);
+        }
+    }
+
+    fn plain(&self, socket: tokio::net::TcpStream) -> Box<dyn Io> {
+        let plain_text = self.plain_text.clone();
+        Box::new(PlainConnection { socket, plain_text })
     }
 }
 

@@ -181,7 +181,8 @@ async fn services(
         options.token_key_file.clone(),
         options.cluster.key_activation_delay,
     );
-    let token_key = follow_token_key(path, secret, delay, process).await?;
+    let cache = StateCache::new(options.state_dir.clone());
+    let token_key = follow_token_key(path, secret, delay, cache, process).await?;
     Ok(Arc::new(Services {
         catalog: Arc::clone(catalog) as Arc<dyn Catalog>,
         subscriptions: Subscriptions::new(options.bounds.subscriptions),

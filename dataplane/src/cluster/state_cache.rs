@@ -34,5 +34,7 @@ pub(super) const CATALOG: &str = "catalog.json";
 pub(super) const KEYS: &str = "keys.json";
 /// Cache entry with the keys that sign the tokens of service accounts.
 pub(super) const ISSUER_KEYS: &str = "issuer-keys.json";
+/// Cache entry with a generated token key that is not mounted yet.
+pub(super) const TOKEN_KEY: &str = "token-key.json";
 /// Cache entry with the addresses of the shard pods.
 pub(super) const PODS: &str = "pods.json";

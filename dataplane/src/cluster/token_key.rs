@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anabranch_gateway::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};
 use anabranch_net::RELOAD_INTERVAL;
-use anabranch_process::{Entropy as _, SystemEntropy};
+use anabranch_process::{Entropy as _, StateCache, SystemEntropy};
 use anabranch_wire::opaque_token::TokenKey;
 use anyhow::Context as _;
 use ring::digest::{SHA256, digest};
@@ -17,12 +17,14 @@ use tracing::{error, warn};
 
 use super::generated_secrets::GeneratedSecret;
 use super::process::Process;
+use super::state_cache::TOKEN_KEY;
 
 /// The keys that encrypt tokens. All gateways need the same ones. `secret` is the Secret that `path` is mounted from.
 pub(super) async fn follow_token_key(
     path: Option<PathBuf>,
     secret: Option<GeneratedSecret>,
     delay: Duration,
+    cache: StateCache,
     process: &Process,
 ) -> anyhow::Result<Arc<TokenKeys>> {
     let Some(path) = path else {
@@ -33,14 +35,14 @@ pub(super) async fn follow_token_key(
         SystemEntropy::new().fill(&mut secret);
         return Ok(Arc::new(TokenKey::new(&secret).into()));
     };
-    let mut secrets = read(&path, secret.as_ref()).await?;
+    let mut secrets = read(&path, secret.as_ref(), &cache).await?;
     let mut rotation = TokenKeyRotation::new(secrets, delay, Instant::now());
     let keys = rotation.keys();
     process.spawn_background(async move {
         let mut has_failed = false;
         loop {
             sleep(RELOAD_INTERVAL).await;
-            let result = read(&path, secret.as_ref()).await;
+            let result = read(&path, secret.as_ref(), &cache).await;
             if let (Err(error), false) = (&result, has_failed) {
                 error!(
                     error = format!("{error:#}"),
@@ -55,7 +57,11 @@ pub(super) async fn follow_token_key(
     Ok(keys)
 }
 
-async fn read(path: &Path, secret: Option<&GeneratedSecret>) -> anyhow::Result<TokenSecrets> {
+async fn read(
+    path: &Path,
+    secret: Option<&GeneratedSecret>,
+    cache: &StateCache,
+) -> anyhow::Result<TokenSecrets> {
     let previous_path = path.with_added_extension("previous");
     // In this order, a change between the reads loses no key: the old key is then read twice.
     let current = read_file(path).await?;
@@ -63,7 +69,13 @@ async fn read(path: &Path, secret: Option<&GeneratedSecret>) -> anyhow::Result<T
     let current = match (current, secret) {
         (Some(bytes), _) => bytes,
         // The kubelet takes a minute to mount a new entry.
-        (None, Some(secret)) => secret.fill_token_key().await?,
+        (None, Some(secret)) => match secret.fill_token_key().await {
+            Ok(bytes) => {
+                cache.save(TOKEN_KEY, &bytes);
+                bytes
+            }
+            Err(error) => cache.load(TOKEN_KEY).ok_or(error)?,
+        },
         (None, None) => anyhow::bail!("read the token key {}: no such file", path.display()),
     };
     Ok(TokenSecrets {

@@ -7,10 +7,8 @@ use super::function;
 use crate::installations::Settings;
 use crate::resources::{network_policy, stateful_set};
 
-const FILE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../tests/chart/operator-network.json"
-);
+/// Cargo runs the tests in the directory of the crate.
+const FILE: &str = "../tests/chart/operator-network.json";
 
 /// The labels and ports of a workload's pods.
 fn pod(workload: &Value) -> Value {

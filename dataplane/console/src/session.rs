@@ -36,7 +36,7 @@ const SESSION_TIME: Duration = Duration::from_hours(12);
 /// The same for a session that begins while the sign-outs cannot be read.
 const OUTAGE_SESSION_TIME: Duration = Duration::from_mins(15);
 /// If the sign-outs take longer, the pods are asked whether waiting is of any use.
-const SIGN_OUTS_PATIENCE: Duration = Duration::from_millis(300);
+const OUTAGE_CHECK_DELAY: Duration = Duration::from_millis(300);
 /// How long the permissions of a token are kept.
 const REVIEW_TIME: Duration = Duration::from_mins(1);
 
@@ -93,7 +93,7 @@ impl crate::State {
         };
         let services = &gateway.services;
         let outage = async {
-            sleep(SIGN_OUTS_PATIENCE).await;
+            sleep(OUTAGE_CHECK_DELAY).await;
             services.are_tables_down().await
         };
         let stored = tokio::select! {

@@ -21,7 +21,7 @@ use crate::remote::RemoteShards;
 /// Every open page of the console asks.
 const KEPT: Duration = Duration::from_secs(1);
 /// How long a follower may take to catch up, and an election to end, before it counts as a fault.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const SETTLE_TIME: Duration = Duration::from_millis(1_500);
 /// The pause before the pods are asked again. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
@@ -82,7 +82,7 @@ impl RemoteShards {
             .iter()
             .map(|it| highest_ordinal(it.uid, &health.pods));
         let committed: Vec<u64> = committed.collect();
-        let (deadline, mut pause) = (Instant::now() + PATIENCE, FIRST_PAUSE);
+        let (deadline, mut pause) = (Instant::now() + SETTLE_TIME, FIRST_PAUSE);
         loop {
             let assessed = shards.iter().zip(&committed).map(|(shard, committed)| {
                 let question = ShardQuestion {

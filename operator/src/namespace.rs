@@ -32,7 +32,7 @@ use crate::autoscaling::{Autoscaling, Prometheus, StatusCache};
 use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
-use crate::failures::Failures;
+use crate::failures::{Failures, with_causes};
 use crate::health::{HealthMetrics, HealthMonitor, HealthPublisher};
 use crate::installations::Settings;
 use crate::metrics::Metrics;
@@ -145,7 +145,12 @@ impl Tasks {
         let failures = Arc::clone(failures);
         let reconciler = reconciler.on_failure(move |stream, error| {
             let work = "creating, resharding or deleting shards";
-            failures.record(Some(stream.as_str()), work, error, Instant::now());
+            failures.record(
+                Some(stream.as_str()),
+                work,
+                &with_causes(error),
+                Instant::now(),
+            );
         });
         self.spawn(reconciler.run(self.shutdown.clone()));
     }
@@ -218,14 +223,15 @@ impl Namespace {
             logs: Arc::clone(&remote) as Arc<dyn ShardLogs>,
             entropy: Arc::clone(&entropy),
         };
+        let failures = Arc::new(Failures::default());
         let replicas = ReplicaController::new(
             Arc::clone(&catalog),
             Arc::clone(&remote),
             Arc::clone(&disks),
+            Arc::clone(&failures),
             settings.leadership_delay(),
         );
         tasks.spawn(replicas.run());
-        let failures = Arc::new(Failures::default());
         tasks.run_stream_tasks(Reconciler::new(executor, guarded), &failures);
         let pools = PoolController::new(
             client.clone(),

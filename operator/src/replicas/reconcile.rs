@@ -17,6 +17,7 @@ use super::apply::voters_with_disk;
 use super::plan::next_action;
 use super::transfer_cooldown::TransferCooldown;
 use crate::disks::DiskMonitor;
+use crate::failures::{Failures, with_causes};
 
 const CONCURRENT_SHARDS: usize = 8;
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
@@ -29,6 +30,7 @@ pub struct ReplicaController {
     pub(super) catalog: Arc<KubernetesCatalog>,
     pub(super) remote: Arc<RemoteShards>,
     disks: Arc<DiskMonitor>,
+    failures: Arc<Failures>,
     transfer_cooldown: Mutex<TransferCooldown>,
 }
 
@@ -38,12 +40,14 @@ impl ReplicaController {
         catalog: Arc<KubernetesCatalog>,
         remote: Arc<RemoteShards>,
         disks: Arc<DiskMonitor>,
+        failures: Arc<Failures>,
         lead_after: Duration,
     ) -> Self {
         Self {
             catalog,
             remote,
             disks,
+            failures,
             transfer_cooldown: Mutex::new(TransferCooldown::new(lead_after)),
         }
     }
@@ -144,6 +148,8 @@ impl ReplicaController {
         };
         has_changed.unwrap_or_else(|failure| {
             warn!(stream = %target.stream, shard = %shard.id, %failure, "reconcile of replicas failed, retrying");
+            let (stream, work) = (Some(target.stream.as_str()), "changing replicas");
+            self.failures.record(stream, work, &with_causes(&failure), Instant::now());
             false
         })
     }

@@ -1,0 +1,208 @@
+"""Stories in which the volumes are all that is left, or most of them are lost."""
+
+from __future__ import annotations
+
+import json
+import time
+
+import pytest
+
+from e2e.installation import Installation, Load
+from e2e.test_replication import THREE, until_voters
+from e2e.test_storage import events, put
+
+Records = dict[str, list[tuple[int, str]]]
+ONE = {"replication": {"factor": 1}}
+#: A shard pod has stored a change of the catalog within this time.
+COPY_SECONDS = 1
+
+
+def put_more(installation: Installation, stream: str, sent: Records, count: int = 20) -> None:
+    for key, records in put(installation, stream, count).items():
+        sent[key] = sent.get(key, []) + records
+
+
+def split(installation: Installation, stream: str, parts: int) -> None:
+    """Of a stream with one shard, as a user's Reshard."""
+    keys = [str(part * 2**128 // parts) for part in range(1, parts)]
+    installation.apply("Reshard", f"{stream}-split", {"stream": stream, "boundaries": {"add": keys}})
+    installation.until(f"{parts} shards", lambda: installation.has_shards(stream, parts), 120)
+
+
+def shards(installation: Installation, stream: str) -> list[dict]:
+    return installation.kinesis().list_shards(StreamName=stream)["Shards"]
+
+
+def objects(installation: Installation, kind: str, stream: str) -> list[dict]:
+    return [it for it in installation.get(kind)["items"] if it["spec"]["stream"] == stream]
+
+
+def lose_objects(installation: Installation, stream: str) -> None:
+    """The volumes stay."""
+    time.sleep(COPY_SECONDS)
+    installation.kubectl("delete", "datastream", stream, "--timeout=60s")
+    installation.kubectl("delete", "shards", "--selector", f"anabranch.dev/stream={stream}")
+    for reshard in objects(installation, "reshards", stream):
+        installation.kubectl("delete", "reshard", reshard["metadata"]["name"], "--ignore-not-found")
+
+
+def until_pods_are_gone(installation: Installation, pool: str) -> None:
+    installation.until(
+        "its pods are gone", lambda: not installation.get("pods", "--selector", f"anabranch.dev/pool={pool}")["items"]
+    )
+
+
+def until_serves(installation: Installation, stream: str, listed: list[dict], sent: Records) -> None:
+    """With the same shards and sequence numbers, and for new records."""
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=120s", f"datastream/{stream}")
+    installation.until("the same shards", lambda: shards(installation, stream) == listed)
+    assert installation.records(stream) == sent
+    put_more(installation, stream, sent)
+    assert installation.records(stream) == sent
+
+
+@pytest.mark.parametrize(("factor", "parts"), [(1, 2), pytest.param(3, 16, marks=pytest.mark.nightly)])
+def test_a_stream_comes_back_from_its_volumes_alone(installation: Installation, factor: int, parts: int) -> None:
+    name, spec = f"alone-{factor}", {"replication": {"factor": factor}}
+    installation.stream(name, 1, **spec)
+    sent = put(installation, name, 20)
+    split(installation, name, parts)
+    put_more(installation, name, sent)
+    listed = shards(installation, name)
+    created = installation.get("datastream", name)["status"]["streamCreationTimestamp"]
+    lose_objects(installation, name)
+    if factor > 1:
+        until_pods_are_gone(installation, name)
+
+    installation.stream(name, parts, **spec)
+    until_serves(installation, name, listed, sent)
+    assert installation.get("datastream", name)["status"]["streamCreationTimestamp"] == created
+    assert f"the volumes have {parts + 1} shards" in events(installation, name)["RecoveredFromVolumes"]
+
+
+@pytest.mark.nightly
+def test_a_restore_without_status_and_uids_works_in_any_order_and_repeats_no_reshard(installation: Installation) -> None:
+    installation.stream("velero", 1, **THREE)
+    sent = put(installation, "velero", 20)
+    split(installation, "velero", 3)
+    installation.kubectl("scale", "datastream/velero", "--replicas=2")
+    installation.until("2 shards", lambda: installation.has_shards("velero", 2))
+    put_more(installation, "velero", sent)
+    listed = shards(installation, "velero")
+    backup = {kind: objects(installation, kind, "velero") for kind in ("shards", "reshards")}
+    backup |= {kind: [installation.get(kind, "velero")] for kind in ("datastreams", "shardpools")}
+
+    def restore(kind: str) -> None:
+        """As Velero, which keeps objects that exist."""
+        for saved in backup[kind]:
+            metadata = {
+                key: saved["metadata"][key] for key in ("name", "labels", "annotations", "finalizers") if key in saved["metadata"]
+            }
+            restored = {key: saved[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": metadata}
+            if not installation.kubectl("get", kind, metadata["name"], "--ignore-not-found"):
+                installation.cluster.kubectl.apply(json.dumps(restored), "--namespace", installation.namespace)
+
+    def phases() -> set[str | None]:
+        return {it.get("status", {}).get("phase") for it in objects(installation, "reshards", "velero")}
+
+    for first, later in ((("reshards", "shards", "shardpools", "datastreams"), ()), (("datastreams",), ("shards", "reshards"))):
+        lose_objects(installation, "velero")
+        until_pods_are_gone(installation, "velero")
+        for kind in first:
+            restore(kind)
+        until_serves(installation, "velero", listed, sent)
+        for kind in later:
+            restore(kind)
+        installation.until("no reshard is repeated", lambda: phases() == {"Failed"})
+        assert shards(installation, "velero") == listed
+    installation.kubectl("scale", "datastream/velero", "--replicas=4")
+    installation.until("it can be resharded", lambda: installation.has_shards("velero", 4))
+    assert installation.records("velero") == sent
+
+
+@pytest.mark.nightly
+def test_objects_from_before_a_split_get_the_children_and_the_parent_is_not_split_again(installation: Installation) -> None:
+    installation.stream("older", 1, **THREE)
+    sent = put(installation, "older", 20)
+    status = installation.get("datastream", "older")["status"]
+    split(installation, "older", 2)
+    put_more(installation, "older", sent)
+    listed = shards(installation, "older")
+
+    operator = ("pods", "--selector", "app.kubernetes.io/component=operator")
+    installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=0")
+    try:
+        installation.until("no operator runs", lambda: not installation.get(*operator)["items"])
+        reopened = {"phase": "Open", "closedAt": None, "endingSequenceNumber": None}
+        installation.kubectl("delete", "shard/older-1", "shard/older-2", "reshard/older-split")
+        for name, old in (("shard/older-0", reopened), ("datastream/older", status)):
+            installation.kubectl("patch", name, "--subresource=status", "--type=merge", "--patch", json.dumps({"status": old}))
+        # As a deployment tool would, right after the restore.
+        installation.kubectl("scale", "datastream/older", "--replicas=2")
+    finally:
+        installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=1")
+    installation.until("the children are back", lambda: installation.has_shards("older", 2), 120)
+    until_serves(installation, "older", listed, sent)
+
+
+@pytest.mark.nightly
+def test_orphaned_logs_are_listed_and_deleted_and_a_deleted_stream_stays_deleted(installation: Installation) -> None:
+    spec = {"pool": "shared", "retention": "48h", **ONE}
+
+    def listed() -> list[dict]:
+        orphans = installation.get("shardpool", "shared")["status"].get("orphanedLogs", [])
+        return [it for it in orphans if it["streamName"] == "orphan"]
+
+    installation.stream("orphan", 2, **spec)
+    put(installation, "orphan", 5)
+    lose_objects(installation, "orphan")
+    (orphan,) = installation.until("its logs are listed", listed)
+    assert orphan["shards"] == 2 and orphan["lastWrite"]
+
+    installation.apply("DataStream", "orphan", {"shards": 2, **spec, "retention": "24h"})
+    installation.until("it is refused", lambda: installation.condition("orphan", "Valid").get("status") == "False")
+    message = installation.condition("orphan", "Valid")["message"]
+    command = f"annotate shardpool shared anabranch.dev/delete-logs={orphan['id']}"
+    assert "their retention is 48h" in message and message.endswith(f"kubectl {command}")
+    installation.kubectl(*command.split())
+    installation.stream("orphan", 2, **spec | {"retention": "24h", "deletionPolicy": "Delete"})
+    assert installation.records("orphan") == {}
+    installation.until("nothing is listed", lambda: not listed())
+    assert "anabranch.dev/delete-logs" not in installation.get("shardpool", "shared")["metadata"].get("annotations", {})
+
+    put(installation, "orphan", 5)
+    installation.kubectl("delete", "datastream", "orphan", "--timeout=60s")
+    installation.stream("orphan", 2, deletionPolicy="Delete", **spec)
+    assert installation.records("orphan") == {}
+
+
+@pytest.mark.nightly
+def test_one_volume_of_three_is_enough_when_told_and_no_number_is_used_twice(installation: Installation) -> None:
+    installation.stream("third", 1, **THREE)
+    sent = put(installation, "third", 20)
+    split(installation, "third", 2)
+    put_more(installation, "third", sent)
+    until_voters(installation, "third", 3)
+    before = shards(installation, "third")
+    lost = [f"{kind}third-shards-{ordinal}" for ordinal in (0, 1) for kind in ("pvc/data-", "pod/")]
+    installation.kubectl("delete", "--wait=false", *lost)
+
+    needed = installation.until("it is said", lambda: installation.condition("third", "RecoveryNeeded"), 120)
+    command = "annotate --overwrite datastream third anabranch.dev/force-recovery=accept-data-loss"
+    assert "third-shards-2 has the first 20 records of shardId-000000000000" in needed["message"]
+    assert needed["message"].endswith(f"kubectl {command}")
+    assert shards(installation, "third") == before
+    installation.kubectl(*command.split())
+
+    annotations = lambda: installation.get("datastream", "third")["metadata"].get("annotations", {})  # noqa: E731
+    installation.until("it is complete", lambda: "anabranch.dev/force-recovery" not in annotations(), 180)
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=60s", "datastream/third")
+    assert "may be lost" in events(installation, "third")["ForcedRecovery"]
+    assert installation.records("third") == sent
+    now_open = [it for it in shards(installation, "third") if "EndingSequenceNumber" not in it["SequenceNumberRange"]]
+    assert [it["HashKeyRange"] for it in now_open] == [it["HashKeyRange"] for it in before[1:]]
+    assert min(it["ShardId"] for it in now_open) > before[-1]["ShardId"]
+    with Load(installation, "third") as load:
+        until_voters(installation, "third", 3)
+    load.check()
+    assert installation.condition("third", "RecoveryNeeded") == {}

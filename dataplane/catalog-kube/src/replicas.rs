@@ -63,6 +63,17 @@ impl KubernetesCatalog {
         .await
     }
 
+    /// Reads the status of a shard. `None` if it has none.
+    pub fn with_shard_status<T>(
+        &self,
+        stream: &StreamName,
+        shard: ShardId,
+        read: impl FnOnce(&anabranch_crds::shard::ShardStatus) -> T,
+    ) -> Option<T> {
+        let view = self.shared.view();
+        view.shard(stream, shard)?.1.status.as_ref().map(read)
+    }
+
     /// The replication factor in the spec of each stream.
     pub fn replication_factors(&self) -> HashMap<StreamName, u32> {
         let view = self.shared.view();

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_crds::Time;
+use anabranch_crds::condition::{ConditionStatus, ConditionUpdate, find};
+use anabranch_crds::shard::ShardStatus;
+use anabranch_domain::PodName;
 use anabranch_domain::health::Writes;
 use anabranch_process::{Clock as _, SystemClock};
 use tokio::join;
@@ -16,7 +19,9 @@ use super::{HealthMetrics, HealthMonitor, ObservedShard};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// After this time, the remaining writes are made from a newer report.
-const WRITES_TIME_MAX: Duration = Duration::from_secs(5);
+const URGENT_WRITES_TIME_MAX: Duration = Duration::from_secs(5);
+/// The restart of one pod changes `Degraded` of thousands of shards twice. This leaves the Kubernetes API to other work.
+const OTHER_WRITES_TIME_MAX: Duration = Duration::from_millis(250);
 
 pub struct HealthPublisher {
     pub catalog: Arc<KubernetesCatalog>,
@@ -58,25 +63,72 @@ impl HealthPublisher {
         let Some(report) = self.monitor.latest() else {
             return Ok(());
         };
-        let (factors, deadline) = (
-            self.catalog.replication_factors(),
-            Instant::now() + WRITES_TIME_MAX,
-        );
+        let factors = self.catalog.replication_factors();
+        let (mut urgent, mut others) = (Vec::new(), Vec::new());
+        for it in report.shards.values().filter(|it| is_settled(it)) {
+            let Some(factor) = factors.get(&it.stream) else {
+                continue;
+            };
+            let conditions = of_shard(it, *factor);
+            let compare =
+                |status: &ShardStatus| difference(status, it.health.leader.as_ref(), &conditions);
+            match self
+                .catalog
+                .with_shard_status(&it.stream, it.shard.id, compare)
+            {
+                Some(Difference::Availability) => urgent.push((it, conditions)),
+                Some(Difference::Details) => others.push((it, conditions)),
+                Some(Difference::None) | None => {}
+            }
+        }
         let now = Time::from_millis(SystemClock.now().as_millis())?;
         let mut result = Ok(());
-        for it in report.shards.values() {
-            if Instant::now() >= deadline {
-                break;
-            }
-            if let Some(factor) = factors.get(&it.stream).filter(|_| is_settled(it)) {
-                let (leader, conditions) = (it.health.leader.as_ref(), of_shard(it, *factor));
+        for (writes, time_max) in [
+            (urgent, URGENT_WRITES_TIME_MAX),
+            (others, OTHER_WRITES_TIME_MAX),
+        ] {
+            let deadline = Instant::now() + time_max;
+            for (it, conditions) in writes {
+                let leader = it.health.leader.as_ref();
                 let written =
                     self.catalog
                         .report_health(&it.stream, it.shard.id, leader, &conditions, now);
                 result = result.and(written.await);
+                if Instant::now() >= deadline {
+                    break;
+                }
             }
         }
         Ok(result?)
+    }
+}
+
+/// What is outdated in the status of a shard.
+enum Difference {
+    None,
+    Details,
+    /// The leader, or whether the shard is ready.
+    Availability,
+}
+
+fn difference(
+    status: &ShardStatus,
+    leader: Option<&PodName>,
+    conditions: &[ConditionUpdate; 2],
+) -> Difference {
+    let [ready, _] = conditions;
+    let was_ready =
+        find(&status.conditions, ready.kind).map_or(ConditionStatus::True, |it| it.status);
+    let is_written = |update: &ConditionUpdate| {
+        let known = find(&status.conditions, update.kind);
+        known.is_some_and(|it| it.status == update.status && it.message == update.message)
+    };
+    if was_ready != ready.status || status.leader.as_deref() != leader.map(PodName::as_str) {
+        Difference::Availability
+    } else if conditions.iter().all(is_written) {
+        Difference::None
+    } else {
+        Difference::Details
     }
 }
 

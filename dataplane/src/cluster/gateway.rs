@@ -45,19 +45,11 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     logging::install(&options.log)?;
     let registry = Registry::new();
     let account = account(&options.account_id, &options.region)?;
-    let place = CatalogConfig {
-        namespace: options.cluster.namespace.clone(),
-        role: Role::Gateway,
-        new_streams: NewStreamDefaults {
-            pool: options.default_pool.clone(),
-            replication_factor: options.default_replication_factor,
-        },
-    };
     let limits = limits(&options.limits);
     let client = super::client().await?;
     let catalog = Arc::new(KubernetesCatalog::new(
         client.clone(),
-        place,
+        catalog_config(&options),
         Arc::new(SystemClock),
         account,
         limits,
@@ -145,6 +137,17 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     process.stop(options.shutdown_grace).await;
     info!("stopped");
     Ok(())
+}
+
+fn catalog_config(options: &GatewayOptions) -> CatalogConfig {
+    CatalogConfig {
+        namespace: options.cluster.namespace.clone(),
+        role: Role::Gateway,
+        new_streams: NewStreamDefaults {
+            pool: options.default_pool.clone(),
+            replication_factor: options.default_replication_factor,
+        },
+    }
 }
 
 /// Starts the background tasks that need nothing but the services.

@@ -70,7 +70,7 @@ impl RecoveryController {
             // It must not stay as a permission for the next loss.
             Step::Done => {
                 self.remove_annotation(object, labels::FORCE_RECOVERY)
-                    .await?
+                    .await?;
             }
         }
         Ok(())

@@ -19,6 +19,7 @@ from collections.abc import Callable
 
 from e2e.installation import Installation, install, process_of
 from harness.cluster import Cluster
+from harness.conditions import ReadyWatch, disagreements
 from harness.history import History, Put, Read, check, lost, staleness
 
 STREAM = "chaos"
@@ -57,6 +58,10 @@ class Clients:
         self._read_to_the_end.set()
         for thread in self._readers:
             thread.join()
+
+    def acknowledgements(self) -> list[list[float]]:
+        """Their times, for each producer."""
+        return [[put.ended for put in self.history.puts if put.data.startswith(f"{it}:")] for it in range(len(self._producers))]
 
     def _note_failure(self, call: str, error: Exception) -> None:
         """With the time in UTC, as the logs of the cluster have it."""
@@ -204,7 +209,7 @@ def run(installation: Installation, rounds: int, seed: int) -> dict:
     done: collections.Counter[str] = collections.Counter()
     slowest: dict[str, float] = {}
     nodes_lost = installation.cluster.nodes_lost()
-    with Clients(installation) as clients:
+    with Clients(installation) as clients, ReadyWatch(lambda: installation.condition(STREAM, "Ready")) as watch:
         faults.until_whole()
         for _ in range(rounds):
             names = list(faults.all())
@@ -226,7 +231,7 @@ def run(installation: Installation, rounds: int, seed: int) -> dict:
         "failures": clients.failures,
         # No fault lasts long enough for that. Failures beside a lost node point to the test cluster.
         "nodesLost": max(0, installation.cluster.nodes_lost() - nodes_lost),
-        "contradictions": check(history),
+        "contradictions": check(history) + disagreements(watch.samples, clients.acknowledgements()),
         "lost": [f"{put.shard} {put.number} {put.data}" for put in lost(history)],
         "staleSeconds": round(staleness(history), 3),
     }

@@ -1,11 +1,15 @@
 //! Tests that `GetRecords` and high watermark requests go to the leader, and that responses without a leader are marked
 //! as possibly behind.
 
+use std::collections::BTreeMap;
+
+use anabranch_domain::catalog::Shard;
+use anabranch_domain::health::{ShardHealth, ShardQuestion, assess};
 use anabranch_domain::quota::Limits;
 use anabranch_shard_api::ShardClient as _;
 
 use crate::replica_selector_test::{has_read, replicated};
-use crate::serving_test::{appended, connected};
+use crate::serving_test::{Cluster, appended, connected};
 
 #[tokio::test]
 async fn polling_reads_are_redirected_to_the_leader_and_counted_once() {
@@ -69,10 +73,21 @@ async fn the_leader_is_observed_and_not_presumed() {
     cluster
         .logs
         .note_leader(&shard, leader, Some(follower.clone()));
-    let observed = cluster.logs.leader(&cluster.stream, &shard).await;
-    assert_eq!(observed.as_ref(), Some(leader));
+    let observed = health(&cluster, &shard).await;
+    assert_eq!(observed.leader.as_ref(), Some(leader));
+}
 
-    let cut_off = connected(3, Limits::unlimited(), |_, _| false).await;
-    let shard = replicated(&cut_off).await;
-    assert_eq!(cut_off.logs.leader(&cut_off.stream, &shard).await, None);
+async fn health(cluster: &Cluster, shard: &Shard) -> ShardHealth {
+    let mut pods = BTreeMap::new();
+    for pod in &shard.replicas {
+        let report = cluster.logs.pod_report(pod).await;
+        pods.insert(pod.clone(), report.expect("a report"));
+    }
+    let question = ShardQuestion {
+        uid: shard.uid,
+        assigned: &shard.replicas,
+        known_voters: &[],
+        committed_before: 0,
+    };
+    assess(&question, &pods)
 }

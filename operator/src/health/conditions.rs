@@ -107,9 +107,9 @@ fn faults(shards: &[&ObservedShard]) -> String {
 pub(crate) fn list(names: impl Iterator<Item = String>) -> String {
     let all: BTreeSet<String> = names.collect();
     let more = all.len().saturating_sub(NAMED_MAX);
-    let mut named: Vec<_> = all.into_iter().take(NAMED_MAX).collect();
+    let mut shown: Vec<_> = all.into_iter().take(NAMED_MAX).collect();
     if more > 0 {
-        named.push(format!("{more} more"));
+        shown.push(format!("{more} more"));
     }
-    named.join(", ")
+    shown.join(", ")
 }

@@ -25,8 +25,9 @@ export function PodsPage() {
   );
 }
 
+const size = (value: number | null) => (value === null ? 'unknown' : bytes(value));
+
 function PodTable({ pods }: { pods: Pod[] }) {
-  const size = (value: number | null) => (value === null ? 'unknown' : bytes(value));
   return (
     <section class="card">
       <div class="scroll" role="region" aria-label="Shard pods" tabIndex={0}>

@@ -141,6 +141,18 @@ impl Tasks {
         (status, for_scaling)
     }
 
+    fn follow_addresses(
+        &self,
+        client: kube::Client,
+        namespace: String,
+        known: &Arc<KnownAddresses>,
+    ) {
+        let known = Arc::clone(known);
+        self.spawn(async move {
+            follow_pod_addresses(client, &namespace, |pods| known.replace(pods)).await;
+        });
+    }
+
     fn run_stream_tasks(&self, reconciler: Reconciler, failures: &Arc<Failures>) {
         let failures = Arc::clone(failures);
         let reconciler = reconciler.on_failure(move |stream, error| {
@@ -208,11 +220,7 @@ impl Namespace {
         tasks.spawn(watch_reshards(events.clone(), Arc::clone(&catalog)));
         tasks.spawn(send_events);
         let known_addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
-        let (updated, namespace) = (Arc::clone(&known_addresses), self.name.clone());
-        let pod_client = client.clone();
-        tasks.spawn(async move {
-            follow_pod_addresses(pod_client, &namespace, |pods| updated.replace(pods)).await;
-        });
+        tasks.follow_addresses(client.clone(), self.name.clone(), &known_addresses);
         let (connector, keys) = (connector_for(self.tls.as_ref()), KeyFile::none().ring());
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
@@ -334,7 +342,7 @@ async fn reconcile_streams_and_pools(
         faults.mark_unchanged();
         restore_shards(catalog, streams).await;
         let decisions = streams::reconcile(streams, pool_conditions.as_ref()).await;
-        pool_conditions = pools::reconcile(pools, &decisions.placements).await;
+        pool_conditions = Box::pin(pools::reconcile(pools, &decisions.placements)).await;
         streams::write_statuses(streams, decisions, pool_conditions.as_ref()).await;
         reconciles.inc();
         let interval = if pools.is_rolling_out() {

@@ -120,6 +120,7 @@ def test_one_operator_looks_after_the_namespaces_that_name_it(
     done = left.run_helm("uninstall")
     assert done.returncode == 0, done.stderr
     watching_all.until("left is let go of", lambda: led(watching_all) == {home, "right"})
+    left.until("its stream has no finalizer", lambda: "finalizers" not in left.get("datastream", "orders")["metadata"])
     scale(right, 3)
 
     # One that gets an operator of its own is handed over to it, records and all.

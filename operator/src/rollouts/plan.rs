@@ -16,6 +16,7 @@ pub(crate) enum PodState {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct RolloutPod {
     pub(crate) name: PodName,
     pub(crate) state: PodState,

@@ -206,3 +206,44 @@ def test_one_volume_of_three_is_enough_when_told_and_no_number_is_used_twice(ins
         until_voters(installation, "third", 3)
     load.check()
     assert installation.condition("third", "RecoveryNeeded") == {}
+
+
+@pytest.mark.nightly
+def test_a_released_volume_is_enough_with_a_claim_made_by_hand(installation: Installation) -> None:
+    installation.stream("released", 2)
+    sent = put(installation, "released", 20)
+    listed = shards(installation, "released")
+    claim = installation.get("pvc", "data-released-shards-0")
+    volume = claim["spec"]["volumeName"]
+    installation.kubectl("patch", "pv", volume, "--patch", '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}')
+    lose_objects(installation, "released")
+    installation.kubectl("delete", "pvc", "data-released-shards-0", "--timeout=90s")
+
+    installation.kubectl("patch", "pv", volume, "--type=merge", "--patch", '{"spec":{"claimRef":null}}')
+    installation.cluster.kubectl.apply(
+        json.dumps(claim | {"metadata": {"name": "data-released-shards-0"}, "status": {}}), "--namespace", installation.namespace
+    )
+    installation.stream("released", 2)
+    until_serves(installation, "released", listed, sent)
+
+
+@pytest.mark.nightly
+def test_lease_tables_come_back_with_their_first_use(installation: Installation) -> None:
+    dynamodb = installation.client("dynamodb")
+    key, table = {"leaseKey": {"S": "shardId-000000000000"}}, {"TableName": "recovered"}
+    dynamodb.create_table(
+        **table,
+        KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    item = key | {"checkpoint": {"S": "42"}}
+    dynamodb.put_item(**table, Item=item)
+    (stream,) = installation.get("datastreams", "--selector", "anabranch.dev/internal")["items"]
+    name = stream["metadata"]["name"]
+    installation.kubectl("patch", "datastream", name, "--type=merge", "--patch", '{"spec":{"deletionPolicy":"Retain"}}')
+    lose_objects(installation, name)
+
+    assert dynamodb.get_item(**table, Key=key, ConsistentRead=True)["Item"] == item
+    installation.until("it is told", lambda: events(installation, name).get("RecoveredFromVolumes"))
+    dynamodb.delete_table(**table)

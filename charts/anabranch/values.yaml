@@ -61,7 +61,7 @@ credentials:
   # of the namespace with the label anabranch.dev/credentials: "true" is one key: accessKeyId, secretAccessKey and optionally
   # userName, accountId and allow. Changes take effect without a restart.
   create: true
-  # Use this key instead of one that the first gateway generates.
+  # Use this key instead of a generated one.
   accessKeyId: ""
   # Secret access key of accessKeyId.
   secretAccessKey: ""

@@ -1,4 +1,4 @@
-"""The chart has no random values, and Helm leaves the keys of an installation as they are."""
+"""`helm template` has no random values, and Helm leaves the keys of an installation as they are."""
 
 from __future__ import annotations
 
@@ -51,10 +51,20 @@ def test_upgrades_keep_the_random_keys_of_a_released_chart(kubectl, tmp_path):
     release.helm("uninstall")
 
 
+def test_an_upgrade_keeps_a_rotated_access_key(kubectl):
+    release = Release(kubectl, "rotated-key")
+    release.helm("install", CHART)
+    release.generate("credentials", secretAccessKey="rotated")
+    keys = release.keys()
+    release.helm("upgrade", CHART, "--set=gateway.replicas=3")
+    assert release.keys() == keys
+    release.helm("uninstall")
+
+
 def test_upgrades_and_rollbacks_keep_generated_keys_until_values_replace_them(kubectl):
     release = Release(kubectl, "generated-keys")
     release.helm("install", CHART)
-    release.generate("credentials", accessKeyId="AKIAGENERATED", secretAccessKey="generated")
+    assert release.keys()[0].keys() >= {"accessKeyId", "secretAccessKey"}, "scripts read them before a gateway runs"
     release.generate("token-key", key="generated" * 4)
     keys = release.keys()
     for step in (("upgrade", CHART, "--set=gateway.replicas=3"), ("rollback", "1")):

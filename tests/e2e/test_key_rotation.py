@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import Installation, Load, make_namespace, release
+from e2e.installation import CHART, Installation, Load, make_namespace, release
 from e2e.test_workload_identity import assume, blocks, create_role, endpoints, put_at_every_gateway
 from harness import kinesis as k
 from harness.server import binary
@@ -73,6 +73,28 @@ def installation(cluster, tmp_path) -> Iterator[Installation]:
         ).helm
     yield installation
     installation.kubectl("delete", "namespace", "key-rotation", "--wait=false")
+
+
+@pytest.mark.nightly
+def test_a_gateway_generates_the_keys_of_a_rendered_chart(cluster) -> None:
+    """As under Argo CD, where Helm has no cluster."""
+    cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
+    make_namespace(cluster, "rendered")
+    installation = Installation(cluster, "rendered", [])
+    helm = [cluster.programs / "helm", "template", "anabranch", CHART, "--namespace=rendered", "--set=image.pullPolicy=Never"]
+    rendered = subprocess.run([*helm, "--no-hooks"], capture_output=True, text=True, check=True).stdout
+    with cluster.once("kinds"):
+        installation.kubectl("apply", "--server-side", "--force-conflicts", "--filename", CHART / "crds")
+        installation.kubectl("wait", "--for=condition=Established", "--filename", CHART / "crds")
+    keys = []
+    for _ in range(2):
+        cluster.kubectl.apply(rendered, "--namespace=rendered")
+        installation.kubectl("rollout", "status", "deployment/anabranch-gateway", "--timeout=180s")
+        keys.append([installation.get("secret", f"anabranch-{it}")["data"] for it in ("credentials", "token-key")])
+    assert keys[0] == keys[1]
+    installation.stream("orders", 1, pool="shared")
+    assert installation.kinesis().put_record(StreamName="orders", PartitionKey="k", Data="x")["SequenceNumber"]
+    installation.kubectl("delete", "namespace", "rendered", "--wait=false")
 
 
 @pytest.mark.nightly

@@ -1,6 +1,16 @@
-{{- /* An access key with all permissions. Unless it is given, the first gateway generates it. Entries that leave `stringData`
-       stay in the Secret, so upgrades and rollbacks keep the key. */ -}}
+{{- /* An access key with all permissions. Entries that leave `stringData` stay in the Secret, so upgrades keep the key. */ -}}
 {{- if .Values.credentials.create }}
+{{- $id := .Values.credentials.accessKeyId }}
+{{- $secret := .Values.credentials.secretAccessKey }}
+{{- /* Scripts read the key right after `helm install`. Without a cluster, as under Argo CD, the list is empty and the output
+       must not change. The first gateway generates the key then. */}}
+{{- if and .Release.IsInstall (lookup "v1" "Secret" .Release.Namespace "") }}
+{{- $found := (lookup "v1" "Secret" .Release.Namespace (include "anabranch.credentials" .)).data | default dict }}
+{{- if not $found.secretAccessKey }}
+{{- $id = $id | default (printf "AKIA%s" (randAlphaNum 16 | upper)) }}
+{{- $secret = $secret | default (randAlphaNum 40) }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -14,10 +24,10 @@ metadata:
     helm.sh/resource-policy: keep
 type: Opaque
 stringData:
-  {{- with .Values.credentials.accessKeyId }}
+  {{- with $id }}
   accessKeyId: {{ . | quote }}
   {{- end }}
-  {{- with .Values.credentials.secretAccessKey }}
+  {{- with $secret }}
   secretAccessKey: {{ . | quote }}
   {{- end }}
   userName: administrator

@@ -783,18 +783,22 @@ fn a_leader_is_replaced_if_it_dies_right_after_a_change_of_the_replicas() {
         let desired: Vec<_> = (0..REPLICAS).map(|slot| cluster.replica(slot)).collect();
         let begun = Instant::now();
         // Without a pause: the commit index follows the entry within milliseconds.
-        let leader = (0..2).cycle().find(|slot| {
+        let mut leader = 0;
+        loop {
             assert!(
                 begun.elapsed() < TIME_LIMIT,
                 "the replicas were not changed"
             );
             let desired = desired.clone();
-            let changed = cluster.run(*slot, |shard| async move {
+            match cluster.run(leader, |shard| async move {
                 shard.change_replicas(&desired).await
-            });
-            matches!(changed, Ok(true))
-        });
-        cluster.kill(leader.expect("the slots repeat"));
+            }) {
+                Ok(true) => break,
+                Ok(false) => {}
+                Err(_) => leader = (leader + 1) % REPLICAS,
+            }
+        }
+        cluster.kill(leader);
         appended.push(cluster.append("b"));
         cluster.wait_for_all(&appended);
     }

@@ -90,8 +90,6 @@ pub struct ShardPoolSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 1000").message(refusal::POOL_REPLICAS))]
     pub max_replicas: Option<u32>,
-    /// Whether a `PodDisruptionBudget` limits evictions. `Enabled`, the default: one pod at a time, and only while every replicated
-    /// shard keeps a caught-up majority. `Disabled`: any number of pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disruption_budget: Option<DisruptionBudget>,
     /// Storage, resources and scheduling of the pods.
@@ -99,7 +97,8 @@ pub struct ShardPoolSpec {
     pub pods: PodTemplate,
 }
 
-/// Whether evictions of shard pods are limited.
+/// Whether a `PodDisruptionBudget` limits evictions. `Enabled`, the default: one pod at a time, and only while every replicated
+/// shard keeps a caught-up majority. `Disabled`: any number of pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DisruptionBudget {
     /// One pod at a time, and only while every replicated shard keeps a caught-up majority without it.

@@ -62,7 +62,9 @@ spec:
                 maxProperties: 64
                 type: object
               disruptionBudget:
-                description: Whether evictions of shard pods are limited.
+                description: |-
+                  Whether a `PodDisruptionBudget` limits evictions. `Enabled`, the default: one pod at a time, and only while every replicated
+                  shard keeps a caught-up majority. `Disabled`: any number of pods.
                 enum:
                 - Enabled
                 - Disabled

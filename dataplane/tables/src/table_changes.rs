@@ -184,7 +184,9 @@ impl Tables {
             throughput::update(&mut definition, document);
         }
         if operation == Op::UpdateTable && document["SSESpecification"].is_object() {
-            definition.create["SSESpecification"] = document["SSESpecification"].clone();
+            // Only the known members: any other could be nested too deeply to be read again.
+            let known: SseSpecification = request(&document["SSESpecification"])?;
+            definition.create["SSESpecification"] = to_value(&known)?;
         }
         self.database.define(table, &definition)?;
         if operation == Op::UpdateTable && !document["GlobalSecondaryIndexUpdates"].is_null() {

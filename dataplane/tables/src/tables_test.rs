@@ -408,3 +408,21 @@ fn reads_of_a_large_table_are_bounded_and_complete() {
     }
     assert_eq!(counts, [[2; 22].as_slice(), &[1]].concat(), "pages of 1 MB");
 }
+
+#[test]
+fn a_deeply_nested_unknown_member_costs_no_table() {
+    let mut accepted = 0;
+    for depth in 120..130 {
+        let deep = (0..depth).fold(Value::Null, |it, _| json!([it]));
+        let mut state = jobs(1 << 20);
+        let encryption = json!({ "SSESpecification": { "Enabled": true, "Unknown": deep } });
+        accepted += usize::from(state.call("UpdateTable", &of_jobs(&encryption)).is_ok());
+        let describe = |state: &mut State| state.ok("DescribeTable", &of_jobs(&json!({})));
+        assert_eq!(
+            describe(&mut state.restarted()),
+            describe(&mut state),
+            "{depth}"
+        );
+    }
+    assert!(accepted > 0);
+}

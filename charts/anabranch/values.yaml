@@ -137,7 +137,7 @@ gateway:
   # ShardPool for streams that are created through the AWS API (CreateStream). Empty: each of these streams gets its own pods.
   defaultPool: shared
   # Key of at least 32 characters that protects shard iterators, pagination tokens and temporary credentials. By default, the
-  # first gateway generates it, and upgrades keep it. Whoever knows it can assume every role, so keep it out of Git.
+  # first gateway generates it, and upgrades keep it. Anyone with it can assume every role, so keep it out of Git.
   tokenKey: ""
   # Replicas of each shard of streams that are created through the AWS API: 1, 3 or 5. PRODUCTION: 3, because with 1 the loss
   # of a disk loses records.

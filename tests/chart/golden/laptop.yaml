@@ -1347,7 +1347,7 @@ spec:
 #
 # WARNING: allowAnonymous is on. Anyone who can reach the Service can read, write and delete all streams.
 #
-# WARNING: Whoever may create a Pipe can read every Secret and stream of the namespace. Set worker.admissionPolicy to true.
+# WARNING: Any user who may create a Pipe can read every Secret and stream of the namespace. Set worker.admissionPolicy to true.
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #

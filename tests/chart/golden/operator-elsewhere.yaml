@@ -1129,7 +1129,7 @@ spec:
 #
 # To run pipes, set worker.credentialsSecretName to the name of that Secret.
 #
-# WARNING: Whoever may create a Pipe can read every Secret and stream of the namespace. Set worker.admissionPolicy to true.
+# WARNING: Any user who may create a Pipe can read every Secret and stream of the namespace. Set worker.admissionPolicy to true.
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #

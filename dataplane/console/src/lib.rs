@@ -10,6 +10,7 @@
 
 mod api;
 mod origin;
+mod outage_sessions;
 mod pages;
 mod session;
 
@@ -22,6 +23,7 @@ use axum::routing::{get, post};
 use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
 pub use origin::Hosts;
+use outage_sessions::OutageSessions;
 use session::Reviews;
 
 /// What the console needs.
@@ -45,6 +47,7 @@ pub trait TokenReviewer: Send + Sync {
 struct State {
     console: Console,
     reviews: Reviews,
+    outage_sessions: OutageSessions,
 }
 
 impl Console {
@@ -57,6 +60,7 @@ impl Console {
         let state = Arc::new(State {
             console: self,
             reviews: Reviews::default(),
+            outage_sessions: OutageSessions::default(),
         });
         Router::new()
             .route("/", get(|| async { Redirect::to("/console/") }))

@@ -5,7 +5,7 @@
 //! looked up for each request.
 //!
 //! While the lease tables are down, so are the sign-outs, and the console is needed most. Users then sign in again, for a short
-//! session that does not need them.
+//! session that only their gateway knows.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -91,6 +91,9 @@ impl crate::State {
         let Ok(caller) = self.user_of(&session.identity, session.id).await else {
             return Ok(None);
         };
+        if session.began_in_outage {
+            return Ok(self.outage_sessions.contains(session.id).then_some(caller));
+        }
         let services = &gateway.services;
         let outage = async {
             sleep(OUTAGE_CHECK_DELAY).await;
@@ -103,9 +106,21 @@ impl crate::State {
         let is_ended = match stored {
             Some(Ok(is_ended)) => is_ended,
             Some(Err(error)) if !services.are_tables_down().await => return Err(error),
-            Some(Err(_)) | None => !session.began_in_outage,
+            Some(Err(_)) | None => true,
         };
         Ok((!is_ended).then_some(caller))
+    }
+
+    async fn end(&self, session: &Session) -> Result<(), ApiError> {
+        if !session.began_in_outage {
+            let services = &self.console.gateway.services;
+            return services.sign_out(&session.user, session.id).await;
+        }
+        if self.outage_sessions.end(session.id) {
+            return Ok(());
+        }
+        let message = "This session has ended, or only the gateway at which it began can end it.";
+        Err(ApiError::new(ErrorKind::ServiceUnavailable, message))
     }
 
     /// The content of the cookie.
@@ -266,6 +281,9 @@ pub(crate) async fn sign_in(
     AuditedCall::begin(user, SIGN_IN, credentials.as_bytes()).end(admitted.as_ref().err());
     match admitted {
         Ok((caller, sealed)) => {
+            if is_outage {
+                state.outage_sessions.begin(id);
+            }
             let cookie = [(header::SET_COOKIE, cookie(&headers, &sealed, time))];
             (cookie, state.describe(Some(&caller))).into_response()
         }
@@ -280,12 +298,7 @@ pub(crate) async fn sign_out(
 ) -> Response {
     if let Some(session) = state.session(&headers) {
         let audited = AuditedCall::begin(&session.user, SIGN_OUT, b"");
-        let ended = state
-            .console
-            .gateway
-            .services
-            .sign_out(&session.user, session.id)
-            .await;
+        let ended = state.end(&session).await;
         audited.end(ended.as_ref().err());
         if let Err(error) = ended {
             return refused(&error);

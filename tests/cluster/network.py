@@ -63,7 +63,8 @@ def _link_host(addresses: Addresses, switch: str) -> None:
 
 def add_host_address(state: State, address: str) -> None:
     """One more address in the cluster's network for processes on the host. It ends with the link."""
-    _ip("addr", "replace", f"{address}/32", "dev", _host_link(state.addresses.number))
+    # An IPv6 address cannot be bound during the detection of duplicates.
+    _ip("addr", "replace", address, "dev", _host_link(state.addresses.number), *(["nodad"] if ":" in address else []))
 
 
 def _connect(state: State, node: Node) -> None:

@@ -30,7 +30,7 @@ kind: EndpointSlice
 metadata:
   name: shared-shards
   labels: {{app.kubernetes.io/name: anabranch, app.kubernetes.io/component: shard}}
-addressType: IPv4
+addressType: {family}
 endpoints: {endpoints}
 ports: [{{name: shard, port: {port}}}]
 """
@@ -74,13 +74,17 @@ class ApiServer:
 class Installation:
     """The operator, shard pods, one gateway and one worker."""
 
-    def __init__(self, api: ApiServer, namespace: str = NAMESPACE, pods: int = 1):
+    def __init__(self, api: ApiServer, namespace: str = NAMESPACE, pods: int = 1, family: str = "IPv4"):
         self.api, self.kubectl, self.namespace = api, api.kubectl, namespace
         self.port, self.shard_port = free_port(), free_port()
-        self.endpoint = f"http://127.0.0.1:{self.port}"
+        self.family, self.loopback = family, {"IPv4": "127.0.0.1", "IPv6": "[::1]"}[family]
+        self.endpoint = f"http://{self.loopback}:{self.port}"
+        prefix = {"IPv4": "10.{}.254.", "IPv6": "fd00:a{}::"}[family].format(api.state.addresses.number)
         #: The address of each shard pod.
-        self.pods = {f"shared-shards-{index}": f"10.{api.state.addresses.number}.254.{index + 1}" for index in range(pods)}
+        self.pods = {f"shared-shards-{index}": f"{prefix}{index + 1}" for index in range(pods)}
         self.shard_program = binary()
+        #: More variables for all processes.
+        self.environment: dict[str, str] = {}
         #: The admin port of each process.
         self.admin_ports = {name: free_port() for name in ("operator", *self.pods, "gateway", "worker")}
 
@@ -88,7 +92,9 @@ class Installation:
         """`prometheus` is the URL of the one that the autoscaler asks, or empty."""
         self.kubectl("create", "namespace", self.namespace)
         endpoints = [{"addresses": [address], "hostname": pod} for pod, address in self.pods.items()]
-        self.apply(POOL.format(replicas=len(self.pods), endpoints=json.dumps(endpoints), port=self.shard_port))
+        self.apply(
+            POOL.format(replicas=len(self.pods), endpoints=json.dumps(endpoints), port=self.shard_port, family=self.family)
+        )
         self.start_operator(prometheus)
         for pod, address in self.pods.items():
             network.add_host_address(self.api.state, address)
@@ -101,7 +107,7 @@ class Installation:
         self.kill("gateway")
         new_streams = ("--default-pool=shared", "--default-replication-factor=1")
         port = f"--shard-port={self.shard_port}"
-        self._start("gateway", "gateway", f"--listen=127.0.0.1:{self.port}", access, port, *new_streams)
+        self._start("gateway", "gateway", f"--listen={self.loopback}:{self.port}", access, port, *new_streams)
 
     def start_operator(self, prometheus: str) -> None:
         """Replaces a running one."""
@@ -114,13 +120,14 @@ class Installation:
 
     def start_pod(self, pod: str) -> None:
         data = self.data_directory(pod)
-        ports = (f"--listen={self.pods[pod]}:{self.shard_port}", f"--shard-port={self.shard_port}")
+        host = f"[{self.pods[pod]}]" if self.family == "IPv6" else self.pods[pod]
+        ports = (f"--listen={host}:{self.shard_port}", f"--shard-port={self.shard_port}")
         self._start(pod, "shard", f"--pod-name={pod}", f"--data-dir={data}", *ports)
 
     def _start(self, name: str, *arguments: str) -> None:
         program = f"{binary()}-operator" if name == "operator" else self.shard_program if name in self.pods else binary()
-        shared = (f"--namespace={self.namespace}", f"--admin-listen=127.0.0.1:{self.admin_ports[name]}")
-        environment = {"KUBECONFIG": str(self.api.state.kubeconfig)}
+        shared = (f"--namespace={self.namespace}", f"--admin-listen={self.loopback}:{self.admin_ports[name]}")
+        environment = {"KUBECONFIG": str(self.api.state.kubeconfig), **self.environment}
         processes.start(self.api.state, self._process(name), [program, *arguments, *shared], environment)
 
     def _process(self, name: str) -> str:

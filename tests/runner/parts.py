@@ -163,7 +163,7 @@ PARTS = (
         "health",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 health",
         Lane.WAITING,
-        (*KUBERNETES, "tests/dashboards", "tests/health", "tests/releases/archive.py"),
+        (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "tests/releases/archive.py"),
         (*BUILT, "kubernetes"),
         nightly=True,
     ),

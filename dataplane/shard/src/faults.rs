@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anabranch_domain::ShardUid;
 use anabranch_raft::Damage;
 use anabranch_shard_api::ServerProblem;
-use anabranch_store::entry::{EntryError, EntryFault};
+use anabranch_store::entry::{EntryError, EntryFault, KeyFingerprint};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store, Unwritable};
 use tracing::warn;
@@ -27,7 +27,7 @@ enum Kind {
     /// The log cannot be loaded, or its group cannot start.
     Unusable,
     Unreadable,
-    MissingKey,
+    MissingKey(KeyFingerprint),
     /// The check after the start could not read the log.
     Unchecked,
 }
@@ -40,6 +40,7 @@ struct State {
     of_shards: BTreeMap<ShardUid, BTreeMap<Kind, Entries>>,
     of_scrubber: Option<ServerProblem>,
     of_start: Option<ServerProblem>,
+    of_recall: Option<ServerProblem>,
     /// Shards whose entries have changed since they were stored.
     unsaved: BTreeSet<ShardUid>,
     is_saving: bool,
@@ -94,7 +95,7 @@ impl Faults {
         }) = error
         {
             let problem = ServerProblem::of_missing_key(*key);
-            if self.note(shard, Kind::MissingKey, index_of(error), problem) {
+            if self.note(shard, Kind::MissingKey(*key), index_of(error), problem) {
                 warn!(%shard, %key, "the key file lacks the key of stored records");
             }
         } else if error.is_damage() {
@@ -197,7 +198,8 @@ impl ShardRegistry {
         // A copy, so that no lock of a shard is taken under this one.
         let mut latest = Vec::new();
         let state = self.faults().lock();
-        problems.extend(state.of_scrubber.iter().chain(&state.of_start).cloned());
+        let of_process = [&state.of_scrubber, &state.of_start, &state.of_recall];
+        problems.extend(of_process.into_iter().flatten().cloned());
         for (uid, kinds) in &state.of_shards {
             latest.extend(kinds.iter().filter_map(|(kind, entries)| {
                 let (index, problem) = entries.last_key_value()?;
@@ -211,7 +213,8 @@ impl ShardRegistry {
                 let is_trimmed = index.zip(first).is_some_and(|(at, first)| at < first);
                 is_trimmed || (kind == Kind::Unusable && shard.group().is_running())
             });
-            if !is_over {
+            // A read that began before the key came back can note its fault afterwards.
+            if !is_over && !kind.is_ended_by(&self.keys()) {
                 problems.push(problem);
             }
         }

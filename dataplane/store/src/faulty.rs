@@ -26,6 +26,8 @@ pub enum DiskMode {
     LowSpace,
     /// Writes, but fails each scan.
     FailsScans,
+    /// Blocks each `get` until the mode changes.
+    HangsInGets,
 }
 
 /// A store whose disk behaves as its [`DiskMode`] says.
@@ -94,7 +96,10 @@ fn has_entries(set: &WriteSet) -> bool {
 impl Store for FaultyStore {
     fn submit(&self, set: WriteSet, done: CommitCallback) {
         match self.mode() {
-            DiskMode::Normal | DiskMode::LowSpace | DiskMode::FailsScans => {
+            DiskMode::Normal
+            | DiskMode::LowSpace
+            | DiskMode::FailsScans
+            | DiskMode::HangsInGets => {
                 self.inner.submit(set, done);
             }
             DiskMode::FailsBeforeWrite => done(Err(Self::error())),
@@ -124,6 +129,9 @@ impl Store for FaultyStore {
     }
 
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        while self.mode() == DiskMode::HangsInGets {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
         self.inner.get(family, key)
     }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::{InitialState, ShardUid};
+use anabranch_shard_api::ServerProblem;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, commit, run_blocking};
 use tokio::time::{sleep, timeout};
@@ -28,6 +29,8 @@ const VERSION: u8 = 1;
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A store that waits for space must not keep the process from ending.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The start waits for the reads, so a disk that hangs on a damaged entry must not keep the other shards from serving.
+const RECALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Faults {
     pub(super) fn save_soon(self: &Arc<Self>, shard: ShardUid) {
@@ -90,6 +93,25 @@ impl ShardRegistry {
         &self,
         shards: &[(ShardUid, InitialState)],
     ) -> Result<(), StoreError> {
+        self.recall_within(RECALL_TIMEOUT, shards).await
+    }
+
+    async fn recall_within(
+        &self,
+        limit: Duration,
+        shards: &[(ShardUid, InitialState)],
+    ) -> Result<(), StoreError> {
+        timeout(limit, self.recall(shards)).await.unwrap_or_else(|_| {
+            warn!(?limit, "entries with earlier faults not read in time");
+            self.faults().lock().of_recall = Some(ServerProblem::warning(
+                format!("The disk was too slow at the start to check earlier damage and missing keys within {limit:?}."),
+                "They are reported again when a read meets them. Check the disk, and restart the process.",
+            ));
+            Ok(())
+        })
+    }
+
+    async fn recall(&self, shards: &[(ShardUid, InitialState)]) -> Result<(), StoreError> {
         let store = Arc::clone(self.store());
         let stored = run_blocking(&**self.store(), move || read_all(&*store)).await??;
         let shards: HashMap<_, _> = shards.iter().copied().collect();
@@ -142,7 +164,37 @@ fn decode(bytes: &[u8]) -> Option<Vec<u64>> {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_domain::Timestamp;
+    use anabranch_store::{DiskMode, FaultyStore};
+
     use super::*;
+    use crate::handle_test::{SHARD, World, open, records};
+
+    #[tokio::test]
+    async fn a_start_does_not_wait_forever_for_a_damaged_entry() {
+        let disk = FaultyStore::new();
+        let world = World {
+            store: disk.clone(),
+            ..World::new()
+        };
+        let appended = open(&world.registry()).append(records(&["a"])).await;
+        appended.expect("it appends");
+        let key = CatalogKey::Installation(format!("{KEY_PREFIX}{SHARD}")).encode();
+        let mut set = WriteSet::new();
+        set.put_critical(Family::Catalog, key, encode(&[1].into()));
+        commit(&*disk, set).await.expect("written");
+
+        let registry = world.registry();
+        let shards = [(SHARD, InitialState::open(Timestamp::EPOCH))];
+        disk.set(DiskMode::HangsInGets);
+        let limit = Duration::from_millis(50);
+        let recalled = registry.recall_within(limit, &shards).await;
+        disk.set(DiskMode::Normal);
+        recalled.expect("the start continues");
+        let problems = registry.problems();
+        assert!(matches!(&problems[..], [it] if it.text.contains("too slow")));
+        assert_eq!(read_all(&*disk).expect("readable"), [(SHARD, vec![1])]);
+    }
 
     #[test]
     fn the_stored_form_is_stable_and_another_version_is_ignored() {

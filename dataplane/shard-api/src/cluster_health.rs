@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot};
+use anabranch_domain::catalog::{Shard, Snapshot};
 use anabranch_domain::health::{
     PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, highest_ordinal,
+    shards_with_logs,
 };
 use anabranch_domain::names::TABLES_STREAM;
-use anabranch_domain::retention::{Trim, trim};
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use futures_util::future::join_all;
 use tokio::sync::Mutex;
@@ -66,7 +66,11 @@ impl RemoteShards {
         if let Some((_, health)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
             return Arc::clone(health);
         }
-        let health = Arc::new(self.observe(&with_logs(catalog, now)).await);
+        let mut shards = Vec::<&Shard>::new();
+        for stream in catalog.streams.values() {
+            shards.extend(shards_with_logs(stream, now).map(Arc::as_ref));
+        }
+        let health = Arc::new(self.observe(&shards).await);
         *last = Some((Instant::now(), Arc::clone(&health)));
         health
     }
@@ -113,18 +117,6 @@ impl RemoteShards {
             }
         }
     }
-}
-
-/// Without shards whose logs are being created, or may be deleted at any moment.
-fn with_logs(catalog: &Snapshot, now: Timestamp) -> Vec<&Shard> {
-    let serving = catalog.streams.values().filter(|it| it.is_serving());
-    let shards = serving.flat_map(|stream| {
-        stream.shards.values().filter(move |shard| {
-            let is_expired = trim(shard, None, stream.retention_hours, now) == Trim::Everything;
-            shard.status != ShardStatus::Creating && !shard.replicas.is_empty() && !is_expired
-        })
-    });
-    shards.map(|shard| &**shard).collect()
 }
 
 fn may_end_soon(health: &ShardHealth) -> bool {

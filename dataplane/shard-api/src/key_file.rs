@@ -118,6 +118,14 @@ impl KeyFile {
         self.current.load().encryption_key(id.as_str()).cloned()
     }
 
+    /// The key ids that have a key. `None` if all have, because there is a default.
+    pub fn ids(&self) -> Option<Vec<String>> {
+        let keys = self.current.load();
+        keys.default
+            .is_none()
+            .then(|| keys.by_id.keys().cloned().collect())
+    }
+
     /// All keys, for decryption.
     pub fn ring(&self) -> KeyRing {
         self.current.load().ring()

@@ -8,10 +8,10 @@ use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_store::entry::{KeyFingerprint, KeyRing};
 use futures_util::future::join_all;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::remote::RemoteShards;
-use crate::responses::describe;
+use crate::responses::{describe, within};
 use crate::{messages, proto as pb};
 
 /// A status does not wait longer for a pod.
@@ -133,13 +133,9 @@ impl RemoteShards {
             ..pb::DescribeRequest::default()
         };
         let call = async { self.client(pod)?.describe(request).await };
-        let mut problems = match timeout(ANSWER_TIMEOUT, call).await {
-            Ok(Ok(response)) => reported(response.into_inner()),
-            Ok(Err(status)) => vec![unknown_state(&describe(&status))],
-            Err(_) => {
-                let reason = format!("no response within {ANSWER_TIMEOUT:?}");
-                vec![unknown_state(&reason)]
-            }
+        let mut problems = match within(ANSWER_TIMEOUT, call).await {
+            Ok(response) => reported(response),
+            Err(status) => vec![unknown_state(&describe(&status))],
         };
         for problem in &mut problems {
             problem.pod = Some(pod.clone());

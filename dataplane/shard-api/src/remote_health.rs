@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anabranch_domain::PodName;
 use anabranch_domain::health::{PodReport, ReplicaReport};
+use futures_util::TryFutureExt as _;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use tokio::time::timeout;
 use tonic::{Response, Status};
 
 use crate::proto::facts_response::Outcome;
 use crate::remote::{Client, RemoteShards};
-use crate::responses::describe;
+use crate::responses::{describe, within};
 use crate::{messages, proto as pb};
 
 /// A pod answers from memory. One that takes longer counts as unreachable.
@@ -20,6 +20,11 @@ const CONCURRENT_CALLS: usize = 64;
 const ALL_CALLS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl RemoteShards {
+    /// The key ids with which `pod` can encrypt. `None` if it has a default key, or does not tell.
+    pub async fn key_ids(&self, pod: &PodName) -> Option<Vec<String>> {
+        Some(self.describe_pod(pod).await.ok()?.key_ids?.ids)
+    }
+
     /// The error says why the pod did not answer.
     pub async fn pod_report(&self, pod: &PodName) -> Result<PodReport, String> {
         let mut client = self.client(pod).map_err(|status| describe(&status))?;
@@ -27,34 +32,28 @@ impl RemoteShards {
             with_replicas: true,
             ..pb::DescribeRequest::default()
         };
-        let described = within(ANSWER_TIMEOUT, client.describe(request)).await?;
-        let mut described = described.into_inner();
+        let described = within(ANSWER_TIMEOUT, client.describe(request)).await;
+        let mut described = described.map_err(|status| describe(&status))?;
         if described.replicas.len() != described.shards.len() {
             let calls = ask_one_by_one(client, described.shards.clone());
-            described.replicas = within(ALL_CALLS_TIMEOUT, calls).await?;
+            let replicas = within(ALL_CALLS_TIMEOUT, calls.map_ok(Response::new)).await;
+            described.replicas = replicas.map_err(|status| describe(&status))?;
         }
         let logs = described.shards.iter().zip(described.replicas);
         let replicas = logs.filter_map(|(shard, facts)| {
             Some((messages::uid_from(&shard.uid).ok()?, replica_from(facts)))
         });
+        let silent_peers = described.silent_peers.iter();
         Ok(PodReport {
             node: messages::node_of(&described.disk_uid).ok_or("the pod reported no disk")?,
             used_bytes: described.disk_used_bytes,
             free_bytes: described.disk_free_bytes,
             is_storage_low: described.is_storage_low,
             is_unwritable: described.is_unwritable,
+            silent_peers: silent_peers.filter_map(|pod| pod.parse().ok()).collect(),
             replicas: replicas.collect(),
         })
     }
-}
-
-async fn within<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, Status>>,
-) -> Result<T, String> {
-    let answer = timeout(limit, call).await;
-    let answer = answer.map_err(|_| format!("no response within {limit:?}"))?;
-    answer.map_err(|status| describe(&status))
 }
 
 async fn ask_one_by_one(

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::feature_level::{FeatureLevel, PodLevels};
+use anabranch_domain::health::pods_with_replicas;
 use futures_util::future::join_all;
 use tracing::debug;
 
@@ -13,8 +14,7 @@ use crate::remote::RemoteShards;
 impl RemoteShards {
     /// Asks all pods that have an address or a replica. Nothing is cached, because a rollback lowers the level of a pod.
     pub(crate) async fn pod_levels(&self, catalog: &Snapshot) -> PodLevels {
-        let shards = catalog.streams.values().flat_map(|it| it.shards.values());
-        let assigned = shards.flat_map(|shard| shard.replicas.iter().cloned());
+        let assigned = pods_with_replicas(catalog).cloned();
         let pods: BTreeSet<PodName> = assigned.chain(self.addresses.pods()).collect();
         let levels = pods.into_iter().map(|pod| async move {
             let level = match self.describe_pod(&pod).await {

@@ -11,13 +11,13 @@ use anabranch_domain::{LoadCounts, LoadPeriod, PodName, Resolution, ShardUid, Ti
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream;
-use tokio::time::timeout;
 use tonic::Status;
 use tracing::debug;
 
 use super::{RemoteShards, ShardTraffic, messages};
 use crate::load_reports::PodReports;
 use crate::proto as pb;
+use crate::responses::within;
 
 /// A later response would be about a load that has changed.
 const LOADS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +38,7 @@ impl RemoteShards {
             with_reports: true,
         };
         let mut client = self.client(pod)?;
-        let response = in_time(client.loads(request)).await?;
+        let response = within(LOADS_TIMEOUT, client.loads(request)).await?;
         PodReports::of(response).map_err(|malformed| Status::internal(malformed.to_string()))
     }
 
@@ -63,7 +63,7 @@ impl RemoteShards {
         request: pb::LoadsRequest,
     ) -> Result<Vec<ShardTraffic>, Status> {
         let mut client = self.client(pod)?;
-        let response = in_time(client.loads(request)).await?;
+        let response = within(LOADS_TIMEOUT, client.loads(request)).await?;
         let loads = response.loads.iter().map(messages::load_from);
         let loads: Result<_, _> = loads.collect();
         loads.map_err(|malformed| Status::internal(malformed.to_string()))
@@ -116,7 +116,7 @@ impl RemoteShards {
             since_ms: since.as_millis(),
         };
         let mut client = self.client(pod)?;
-        let response = in_time(client.load_history(request)).await?;
+        let response = within(LOADS_TIMEOUT, client.load_history(request)).await?;
         let periods = response.periods.iter().map(messages::period_from);
         let periods: Result<_, _> = periods.collect();
         periods.map_err(|malformed| Status::internal(malformed.to_string()))
@@ -132,15 +132,6 @@ impl RemoteShards {
             .filter(|sketch| sketch.weight(now) > 0.0)
             .max_by(|one, other| one.weight(now).total_cmp(&other.weight(now)))
     }
-}
-
-async fn in_time<T>(
-    call: impl Future<Output = Result<tonic::Response<T>, Status>>,
-) -> Result<T, Status> {
-    let response = timeout(LOADS_TIMEOUT, call).await;
-    let response =
-        response.map_err(|_| Status::deadline_exceeded("no response from the pod"))??;
-    Ok(response.into_inner())
 }
 
 fn uids_to(uids: &[ShardUid]) -> Vec<bytes::Bytes> {

@@ -1,7 +1,10 @@
 //! Interprets the responses of shard pods, and missing responses.
 
+use std::time::Duration;
+
 use anabranch_domain::{PodName, Timestamp};
-use tonic::Status;
+use tokio::time::timeout;
+use tonic::{Code, Response, Status};
 
 use super::{AppendError, AppendResult, messages};
 use crate::proto::refused::Reason;
@@ -10,6 +13,16 @@ use crate::proto::{
     read_response, unread_response,
 };
 use crate::results::Appended;
+
+/// The response to `call`, or `DeadlineExceeded` after `limit`.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, Status> {
+    let late = |_| Status::deadline_exceeded(format!("no response within {limit:?}"));
+    let response = timeout(limit, call).await.map_err(late)?;
+    response.map(Response::into_inner)
+}
 
 /// The replica does not lead the shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,7 +153,11 @@ pub(crate) fn unavailable(text: &str) -> AppendResult {
 
 /// Formats a status with its sources in one line. tonic's own message for a lost connection names no cause.
 pub(crate) fn describe(status: &Status) -> String {
-    let mut text = format!("{}: {}", status.code(), status.message());
+    let mut text = match status.code() {
+        // The description of this code is longer than the message, and adds nothing.
+        Code::DeadlineExceeded => status.message().to_owned(),
+        code => format!("{code}: {}", status.message()),
+    };
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {
         text = format!("{text}: {error}");

@@ -8,11 +8,10 @@ use anabranch_domain::{
     HashKeyRange, PodName, ReplicaId, ShardId, ShardPhase, ShardUid, StreamName, StreamUid,
     Timestamp,
 };
-use tokio::time::timeout;
-use tonic::{Code, Response, Status};
+use tonic::{Code, Status};
 
 use crate::messages::{self, Malformed};
-use crate::responses::describe;
+use crate::responses::{describe, within};
 use crate::{RemoteShards, ShardSummary, proto as pb};
 
 /// A pod may have to load each of its logs, or to free the space of a large one.
@@ -187,7 +186,7 @@ fn logs_from(pod: &PodName, response: &pb::ListLogsResponse) -> Result<StoredLog
 impl RemoteShards {
     pub async fn stored_logs(&self, pod: &PodName) -> Result<StoredLogs, VolumeError> {
         let listed = async { self.client(pod)?.list_logs(pb::ListLogsRequest {}).await };
-        let response = match in_time(listed).await {
+        let response = match within(CALL_TIMEOUT, listed).await {
             Err(status) if status.code() == Code::Unimplemented => return self.manifest(pod).await,
             response => response.map_err(|status| failed(pod, &describe(&status)))?,
         };
@@ -229,7 +228,8 @@ impl RemoteShards {
             }),
         };
         let pod = &log.holder.pod;
-        let response = in_time(async { self.client(pod)?.force_leader(request).await }).await;
+        let call = async { self.client(pod)?.force_leader(request).await };
+        let response = within(CALL_TIMEOUT, call).await;
         accepted(pod, response.map(|response| response.refused))
     }
 
@@ -240,15 +240,10 @@ impl RemoteShards {
             is_final: true,
         };
         let pod = &log.holder.pod;
-        let response = in_time(async { self.client(pod)?.destroy(request).await }).await;
+        let call = async { self.client(pod)?.destroy(request).await };
+        let response = within(CALL_TIMEOUT, call).await;
         accepted(pod, response.map(|response| response.refused))
     }
-}
-
-async fn in_time<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
-    let late = |_| Status::deadline_exceeded(format!("no response within {CALL_TIMEOUT:?}"));
-    let response = timeout(CALL_TIMEOUT, call).await.map_err(late)?;
-    response.map(Response::into_inner)
 }
 
 fn accepted(

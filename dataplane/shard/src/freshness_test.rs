@@ -2,13 +2,16 @@
 //! as possibly behind.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
-use anabranch_domain::health::{ShardHealth, ShardQuestion, assess};
+use anabranch_domain::health::{ShardHealth, ShardQuestion, Writes, assess};
 use anabranch_domain::quota::Limits;
 use anabranch_shard_api::ShardClient as _;
+use tokio::time::{sleep, timeout};
 
 use crate::replica_selector_test::{has_read, replicated};
+use crate::replicated_test::TIME_LIMIT;
 use crate::serving_test::{Cluster, appended, connected};
 
 #[tokio::test]
@@ -75,6 +78,33 @@ async fn the_leader_is_observed_and_not_presumed() {
         .note_leader(&shard, leader, Some(follower.clone()));
     let observed = health(&cluster, &shard).await;
     assert_eq!(observed.leader.as_ref(), Some(leader));
+
+    let cut_off = connected(3, Limits::unlimited(), |_, _| false).await;
+    let shard = replicated(&cut_off).await;
+    let observed = health(&cut_off, &shard).await;
+    assert_eq!(observed.leader, None);
+    assert_eq!(observed.writes, Writes::NoLeader);
+}
+
+#[tokio::test]
+async fn a_shard_without_records_shows_the_pod_that_the_leader_cannot_reach() {
+    let cluster = connected(3, Limits::unlimited(), |_, to| to != 2).await;
+    let shard = replicated(&cluster).await;
+    let observed = timeout(TIME_LIMIT, async {
+        loop {
+            let observed = health(&cluster, &shard).await;
+            if observed.leader.is_some() {
+                return observed;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    });
+    let observed = observed.await.expect("two pods reach each other");
+    assert_eq!(observed.writes, Writes::Accepted);
+    assert_eq!(
+        observed.describe_faults(),
+        "pool-2 is cut off from the leader"
+    );
 }
 
 async fn health(cluster: &Cluster, shard: &Shard) -> ShardHealth {

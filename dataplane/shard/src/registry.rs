@@ -513,6 +513,11 @@ impl ShardRegistry {
         self.shared.keys()
     }
 
+    /// `None` on a single server.
+    pub(crate) fn peers(&self) -> Option<&Peers> {
+        self.settings.peers.as_deref()
+    }
+
     pub(crate) fn faults(&self) -> &Arc<Faults> {
         &self.shared.faults
     }

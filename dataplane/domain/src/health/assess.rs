@@ -52,8 +52,10 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
     voters.sort_unstable_by(|a, b| a.pod.cmp(&b.pod));
     // A group starts with its first write. Before that, only its first member names a leader.
     let is_unused = usable.values().all(|replica| replica.next_ordinal == 0);
-    let follows = |replica: &ReplicaReport, leader: &PodName| {
-        replica.leader.as_ref().map_or(is_unused, |it| it == leader)
+    let follows = |pod: &PodName, replica: &ReplicaReport, leader: &PodName| {
+        let would_follow = is_unused && reaches(pods, pod, leader);
+        let named = replica.leader.as_ref();
+        named.map_or(would_follow, |it| it == leader) && reaches(pods, leader, pod)
     };
     let is_majority = |count: usize| count * 2 > voters.len();
     let mut named = usable.values().filter_map(|it| it.leader.as_ref());
@@ -63,8 +65,16 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
             Some(own) => own.leader.as_ref() == Some(*leader),
             None => !pods.contains_key(*leader),
         };
-        agrees && is_majority(usable.values().filter(|it| follows(it, leader)).count())
+        let followers = usable.iter().filter(|(pod, it)| follows(pod, it, leader));
+        agrees && is_majority(followers.count())
     });
+    // Without a leader, the first write elects a voter that is connected to a majority.
+    let candidates = usable.keys().filter(|_| is_unused && leader.is_none());
+    let candidates = candidates.map(|pod| {
+        let connected = usable.keys().filter(|it| are_connected(pods, pod, it));
+        (connected.count(), *pod)
+    });
+    let candidate = candidates.max().filter(|(votes, _)| is_majority(*votes));
     let with_log = voters.iter().filter(|it| it.state != VoterState::LogLost);
     let is_membership_known = voters.iter().all(|it| it.node.is_some());
     let writes = match (leader, with_log.count()) {
@@ -73,13 +83,16 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         (None, 0) => Writes::Lost,
         (None, with_log) if is_membership_known && !is_majority(with_log) => Writes::MajorityLost,
         (None, _) if !is_majority(usable.len()) => Writes::NoMajority,
-        // The first write elects a leader.
-        (None, _) if is_unused => Writes::Accepted,
+        (None, _) if candidate.is_some() => Writes::Accepted,
         (None, _) => Writes::NoLeader,
     };
     for voter in &mut voters {
-        let replica = usable.get(&voter.pod).zip(leader);
-        if replica.is_some_and(|(replica, leader)| !follows(replica, leader)) {
+        let is_cut_off = match (usable.get(&voter.pod), leader, candidate) {
+            (Some(replica), Some(leader), _) => !follows(&voter.pod, replica, leader),
+            (Some(_), None, Some((_, candidate))) => !are_connected(pods, &voter.pod, candidate),
+            _ => false,
+        };
+        if is_cut_off {
             voter.state = VoterState::Disconnected;
         }
     }
@@ -89,6 +102,16 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         writes,
         assigned: shard.assigned.len(),
     }
+}
+
+/// True unless `from` reports that `to` does not answer it.
+fn reaches(pods: &Pods, from: &PodName, to: &PodName) -> bool {
+    pods.get(from)
+        .is_none_or(|it| !it.silent_peers.contains(to))
+}
+
+fn are_connected(pods: &Pods, one: &PodName, other: &PodName) -> bool {
+    reaches(pods, one, other) && reaches(pods, other, one)
 }
 
 fn replicas_of(shard: ShardUid, pods: &Pods) -> impl Iterator<Item = (&PodName, &ReplicaReport)> {

@@ -67,6 +67,13 @@ impl Group {
         })
     }
 
+    /// The pods `from` get no answers from the pods `to`.
+    fn with_silence(self, from: &[u64], to: &[u64]) -> Self {
+        self.with_pods(from, |it| {
+            it.silent_peers.extend(to.iter().copied().map(pod));
+        })
+    }
+
     fn health_since(&self, committed_before: u64) -> ShardHealth {
         let question = ShardQuestion {
             uid: SHARD,
@@ -101,7 +108,7 @@ fn any_pod_of_a_healthy_shard_may_stop() {
     assert!(health.is_fully_replicated());
     assert_eq!(stoppable(&health), [0, 1, 2]);
     assert_eq!(health.successors(&pod(0)), [1, 2].map(replica_id));
-    assert_eq!(health.successor(&pod(1)), None, "it does not lead");
+    assert_eq!(health.successors(&pod(1)), [], "it does not lead");
 }
 
 #[test]
@@ -191,6 +198,42 @@ fn a_group_that_never_ran_accepts_writes() {
         (Writes::Accepted, None)
     );
     assert_eq!(new().without(&[1, 2]).health().writes, Writes::NoMajority);
+}
+
+#[test]
+fn a_group_that_never_ran_needs_a_majority_of_pods_that_reach_each_other() {
+    let new = || {
+        let empty = Group::of(3).with(&[0, 1, 2], |it| it.next_ordinal = 0);
+        empty.with(&[1, 2], |it| it.leader = None)
+    };
+    let apart = new().with_silence(&[0], &[1, 2]).with_silence(&[1], &[2]);
+    let apart = apart.health();
+    assert_eq!((apart.writes, apart.leader), (Writes::NoLeader, None));
+    let others_apart = new().without(&[0]).with_silence(&[2], &[1]);
+    assert_eq!(others_apart.health().writes, Writes::NoLeader);
+    for (group, expected) in [
+        (
+            new().with_silence(&[2], &[0, 1]),
+            [CaughtUp, CaughtUp, Disconnected],
+        ),
+        (
+            new().with_silence(&[0], &[1, 2]),
+            [Disconnected, CaughtUp, CaughtUp],
+        ),
+    ] {
+        let health = group.health();
+        assert_eq!(health.writes, Writes::Accepted);
+        assert_eq!(states(&health), expected);
+        assert_eq!(stoppable(&health).len(), 1);
+    }
+}
+
+#[test]
+fn followers_that_hear_the_leader_must_also_answer_it() {
+    let one = Group::of(3).with_silence(&[0], &[2]).health();
+    assert_eq!(states(&one), [CaughtUp, CaughtUp, Disconnected]);
+    let both = Group::of(3).with_silence(&[0], &[1, 2]).health();
+    assert_eq!((both.writes, both.leader), (Writes::NoLeader, None));
 }
 
 #[test]

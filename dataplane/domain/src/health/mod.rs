@@ -8,6 +8,7 @@
 //! one.
 
 mod assess;
+mod expected_logs;
 mod report;
 mod shard_health;
 
@@ -15,5 +16,6 @@ mod shard_health;
 mod health_test;
 
 pub use assess::{ShardQuestion, assess, highest_ordinal};
+pub use expected_logs::{has_logs, pods_with_replicas, shards_with_logs};
 pub use report::{PodReport, ReplicaReport};
 pub use shard_health::{ShardHealth, Voter, VoterState, Writes};

@@ -1,6 +1,6 @@
 //! What a shard pod says about its disk and its replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{PodName, ReplicaId, ShardUid};
 
@@ -14,6 +14,8 @@ pub struct PodReport {
     pub is_storage_low: bool,
     /// Whether writes to the disk fail.
     pub is_unwritable: bool,
+    /// The other voters of its shards that do not answer this pod. Earlier releases report none.
+    pub silent_peers: BTreeSet<PodName>,
     /// Every log on the disk. `None` for one that the pod cannot read.
     pub replicas: BTreeMap<ShardUid, Option<ReplicaReport>>,
 }

@@ -31,7 +31,7 @@ pub enum VoterState {
     CaughtUp,
     /// It lacks records that were committed a while ago.
     Behind,
-    /// Its pod answers, but does not follow the leader.
+    /// Its pod answers, but does not follow the leader, or does not answer it.
     Disconnected,
     /// Its pod cannot read the log, or cannot write to its disk.
     Failed,
@@ -104,11 +104,6 @@ impl ShardHealth {
             Some(ReplicaId { node, pod })
         });
         replicas.collect()
-    }
-
-    /// The first of [`Self::successors`].
-    pub fn successor(&self, pod: &PodName) -> Option<ReplicaId> {
-        self.successors(pod).into_iter().next()
     }
 
     /// The voters that are not caught up, such as `pool-1 is unreachable, pool-2 is behind`.

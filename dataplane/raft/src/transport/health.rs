@@ -10,6 +10,8 @@ use crate::proto as pb;
 pub(super) struct Health {
     watched_since: Instant,
     last_message_at: Option<Instant>,
+    /// A pod can send requests while those of this process do not reach it.
+    last_answer_at: Option<Instant>,
     status: Option<pb::PodStatus>,
     /// When the status came, or when the watch began.
     status_at: Instant,
@@ -21,6 +23,7 @@ impl Health {
         Self {
             watched_since: now,
             last_message_at: None,
+            last_answer_at: None,
             status: None,
             status_at: now,
         }
@@ -33,6 +36,18 @@ impl Health {
             self.status = status;
             self.status_at = now;
         }
+    }
+
+    /// Records a response to a request of this process.
+    pub(super) fn record_answer(&mut self, now: Instant) {
+        self.record_message(None, now);
+        self.last_answer_at = Some(now);
+    }
+
+    /// Whether the pod has responded recently. False before its first response.
+    pub(super) fn is_answering(&self, now: Instant) -> bool {
+        self.last_answer_at
+            .is_some_and(|at| now.saturating_duration_since(at) <= SILENCE_MAX)
     }
 
     /// The node id of its disk, once the pod has sent it.

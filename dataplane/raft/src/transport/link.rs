@@ -95,7 +95,7 @@ impl Transport for ToPod {
         let (pod, peers) = (self.pod.clone(), Weak::clone(&self.peers));
         let answers = answers.into_inner().map_ok(move |frame| {
             if let Some(peers) = peers.upgrade() {
-                peers.record_message(&pod, None);
+                peers.record_answer(&pod);
             }
             frame.responses
         });

@@ -187,6 +187,16 @@ impl Peers {
         health.is_alive(node, Instant::now())
     }
 
+    /// Whether `pod` has responded to this process recently. The first call starts to monitor it.
+    pub fn is_answering(&self, pod: &PodName) -> bool {
+        if pod == &self.pod {
+            return true;
+        }
+        let peer = self.peer(pod);
+        let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        health.is_answering(Instant::now())
+    }
+
     /// Like [`is_alive`](Self::is_alive), and the pod can read its log of `shard`.
     pub fn may_lead(&self, pod: &PodName, node: u64, shard: ShardUid) -> bool {
         if !self.is_alive(pod, node) {
@@ -220,6 +230,12 @@ impl Peers {
         let peer = self.peer(pod);
         let mut health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
         health.record_message(status, Instant::now());
+    }
+
+    fn record_answer(&self, pod: &PodName) {
+        let peer = self.peer(pod);
+        let mut health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        health.record_answer(Instant::now());
     }
 
     /// The status of this process.

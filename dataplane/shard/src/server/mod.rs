@@ -34,7 +34,7 @@ use super::ControlError;
 use crate::local_shards::ServedShards;
 use crate::server::appends::AppendService;
 use crate::server::refusals::{RequestError, encryption_key, shard_ref};
-use crate::server::replica_facts::{facts_in_memory, facts_of};
+use crate::server::replica_facts::{facts_in_memory, facts_of, silent_peers};
 use crate::shard_manifest::ShardManifest;
 use crate::state_host::StateHost;
 
@@ -565,8 +565,11 @@ impl ShardService for ShardServer {
         let shards = self.manifest.all();
         let requested = shards.iter().filter(|_| request.get_ref().with_replicas);
         let replicas = requested.map(|shard| facts_in_memory(&self.served.registry, shard));
+        let replicas: Vec<_> = replicas.collect();
         Ok(Response::new(pb::DescribeResponse {
-            replicas: replicas.collect(),
+            silent_peers: silent_peers(&self.served.registry, &replicas),
+            replicas,
+            key_ids: self.keys.ids().map(|ids| pb::KeyIds { ids }),
             is_unwritable: self.store.unwritable().is_some(),
             problems: problems.into_iter().map(Into::into).collect(),
             clock_problem: doubt.map(|it| it.to_string()).unwrap_or_default(),

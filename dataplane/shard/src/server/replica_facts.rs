@@ -1,5 +1,7 @@
 //! What the replicas of this pod know about their groups.
 
+use std::collections::BTreeSet;
+
 use anabranch_shard_api::proto::facts_response::Outcome;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::{ShardSummary, messages, proto as pb, refused};
@@ -27,4 +29,21 @@ pub(super) fn facts_in_memory(registry: &ShardRegistry, shard: &pb::Shard) -> pb
     pb::FactsResponse {
         outcome: Some(facts.unwrap_or_else(not_loaded)),
     }
+}
+
+/// The voters of `replicas` that do not answer this pod. A group that never ran monitors no pod by itself.
+pub(super) fn silent_peers(
+    registry: &ShardRegistry,
+    replicas: &[pb::FactsResponse],
+) -> Vec<String> {
+    let Some(peers) = registry.peers() else {
+        return Vec::new();
+    };
+    let voters = replicas.iter().flat_map(|it| match &it.outcome {
+        Some(Outcome::Facts(facts)) => facts.voters.as_slice(),
+        _ => &[],
+    });
+    let mut pods: BTreeSet<&str> = voters.map(|voter| voter.pod.as_str()).collect();
+    pods.retain(|pod| pod.parse().is_ok_and(|pod| !peers.is_answering(&pod)));
+    pods.into_iter().map(str::to_owned).collect()
 }

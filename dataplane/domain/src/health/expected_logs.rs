@@ -1,0 +1,26 @@
+//! Which logs the pods must have, according to the catalog. Only their absence is a fault.
+
+use std::sync::Arc;
+
+use crate::catalog::{Shard, ShardStatus, Snapshot, Stream};
+use crate::retention::{Trim, trim};
+use crate::{PodName, Timestamp};
+
+/// Whether the logs of the shard have been created.
+pub fn has_logs(shard: &Shard) -> bool {
+    shard.status != ShardStatus::Creating && !shard.replicas.is_empty()
+}
+
+/// Without shards whose logs are being created, or may be deleted at any moment.
+pub fn shards_with_logs(stream: &Stream, now: Timestamp) -> impl Iterator<Item = &Arc<Shard>> {
+    stream.shards.values().filter(move |shard| {
+        let is_expired = trim(shard, None, stream.retention_hours, now) == Trim::Everything;
+        stream.is_serving() && has_logs(shard) && !is_expired
+    })
+}
+
+/// The pod of each assigned replica, with repetitions.
+pub fn pods_with_replicas(catalog: &Snapshot) -> impl Iterator<Item = &PodName> {
+    let shards = catalog.streams.values().flat_map(|it| it.shards.values());
+    shards.flat_map(|shard| &shard.replicas)
+}

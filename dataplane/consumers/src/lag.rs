@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{SequenceNumber, ShardId, StreamName, Timestamp};
-use anabranch_shard_api::{ClusterHealth, ReadError, ReadFrom, ShardClient};
+use anabranch_process::Clock;
+use anabranch_shard_api::{
+    ClusterHealth, ReadError, ReadFrom, ShardClient, StateClient, StateError,
+};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tracing::debug;
 
 use crate::application::{Application, Kind, Next, applications};
-use crate::lease::{Checkpoint, Lease, ListedLease};
+use crate::lease::{Checkpoint, Lease, ListedLease, leases};
 
 /// Shards that are asked at the same time.
 const CONCURRENCY: usize = 32;
@@ -79,18 +82,22 @@ pub fn known_lags(lags: &[ConsumerLag]) -> impl Iterator<Item = (StreamName, Str
     })
 }
 
-/// Measures the lag of all applications with `leases`.
+/// Measures the lag of all applications. Does not wait for shards that are down: the lag in them is unknown.
 pub async fn measure(
     snapshot: &Snapshot,
     shards: &dyn ShardClient,
-    leases: &[ListedLease],
-    now: Timestamp,
-) -> Vec<ConsumerLag> {
-    measure_with(snapshot, shards, &ClusterHealth::default(), leases, now).await
+    states: &dyn StateClient,
+    clock: &dyn Clock,
+) -> Result<Vec<ConsumerLag>, StateError> {
+    let health = shards.health(snapshot, clock.now()).await;
+    if let Some(tables) = health.tables_if_down(snapshot) {
+        return Err(StateError::Unavailable(tables.describe_faults()));
+    }
+    let leases = leases(snapshot, states).await?;
+    Ok(measure_with(snapshot, shards, &health, &leases, clock.now()).await)
 }
 
-/// Like [`measure`], but does not wait for shards that are down. The lag in them is unknown.
-pub async fn measure_with(
+async fn measure_with(
     snapshot: &Snapshot,
     shards: &dyn ShardClient,
     health: &ClusterHealth,

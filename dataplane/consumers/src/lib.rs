@@ -21,7 +21,7 @@ mod monitor;
 
 pub use application::{Application, Kind, applications};
 pub use cache::LagCache;
-pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, measure_with, select_stream};
+pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
 pub use lease::{
     Checkpoint, LIST_LEASES, Lease, ListedLease, PIPE_POSITIONS, STORE_POSITIONS, leases,
 };

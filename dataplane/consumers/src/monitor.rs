@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::lag::{ConsumerLag, measure};
-use crate::lease::leases;
 use crate::metrics::ConsumerMetrics;
 
 /// The usual scrape interval of Prometheus.
@@ -40,10 +39,8 @@ impl ConsumerMonitor {
             loop {
                 ticks.tick().await;
                 let snapshot = snapshot();
-                match leases(&snapshot, &*self.states).await {
-                    Ok(leases) => {
-                        lags = measure(&snapshot, &*self.shards, &leases, self.clock.now()).await;
-                    }
+                match measure(&snapshot, &*self.shards, &*self.states, &*self.clock).await {
+                    Ok(measured) => lags = measured,
                     Err(error) => {
                         warn!(%error, "lag of the consumers not measured");
                         for shard in lags.iter_mut().flat_map(|lag| &mut lag.shards) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
-use anabranch_consumers::{ConsumerLag, LagCache, leases, measure_with};
+use anabranch_consumers::{ConsumerLag, LagCache, measure};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
 use anabranch_process::{Clock, Entropy};
@@ -55,16 +55,9 @@ impl Services {
 
     /// How far each consumer is behind. At most a few seconds old.
     pub(crate) async fn lags(&self) -> Result<Arc<[ConsumerLag]>, ApiError> {
-        let measure = async {
-            let snapshot = self.snapshot();
-            let health = self.shards.health(&snapshot, self.now()).await;
-            if let Some(tables) = health.tables_if_down(&snapshot) {
-                return Err(StateError::Unavailable(tables.describe_faults()));
-            }
-            let leases = leases(&snapshot, &*self.states).await?;
-            Ok(measure_with(&snapshot, &*self.shards, &health, &leases, self.now()).await)
-        };
-        let lags = self.lags.get(measure).await;
+        let measured =
+            async { measure(&self.snapshot(), &*self.shards, &*self.states, &*self.clock).await };
+        let lags = self.lags.get(measured).await;
         lags.map_err(|error: StateError| {
             let message = format!("The lease tables are unavailable: {error}");
             ApiError::new(ErrorKind::ServiceUnavailable, message)

@@ -1,6 +1,6 @@
 //! `ListConsumers`: how far each consumer is behind. An operation of Anabranch.
 
-use anabranch_consumers::{ConsumerLag, leases, measure};
+use anabranch_consumers::{ConsumerLag, measure};
 use anabranch_domain::access::Caller;
 use anabranch_shard_api::StateError;
 use anabranch_status::shapes::ConsumerList;
@@ -28,9 +28,13 @@ pub(super) async fn list(
     if let Some(name) = &input.stream_name {
         find_stream(&snapshot, name)?;
     }
-    let leases = leases(&snapshot, &*services.states).await;
-    let leases = leases.map_err(|error| unavailable(&error))?;
-    let lags = measure(&snapshot, &*services.shards, &leases, services.now()).await;
+    let lags = measure(
+        &snapshot,
+        &*services.shards,
+        &*services.states,
+        &*services.clock,
+    );
+    let lags = lags.await.map_err(|error| unavailable(&error))?;
     let is_visible = |lag: &&ConsumerLag| match &lag.stream {
         Some(name) => {
             let is_selected = (input.stream_name.as_deref()).is_none_or(|it| it == name.as_str());

@@ -25,7 +25,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
 }
 
 fn for_kubernetes(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {
-    // Whoever installs the definition, the upgrade Job of an older release then leaves it alone.
+    // The upgrade Job of an older release then leaves the CRD alone, also if Helm or kubectl has installed it.
     let release = env!("CARGO_PKG_VERSION").to_owned();
     let annotations = definition.annotations_mut();
     annotations.insert(labels::VERSION.to_owned(), release);

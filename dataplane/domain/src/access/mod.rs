@@ -31,7 +31,7 @@ pub use condition::InvalidCondition;
 pub use decision::{Denial, DenialReason, decide};
 pub use permissions::{InvalidRule, Permissions, Rule};
 pub use policy::{InvalidPolicy, POLICY_BYTES_MAX, ResourcePolicy};
-pub use principal::InvalidPrincipal;
+pub use principal::{InvalidPrincipal, without_partition};
 pub use resource::{InvalidResourcePattern, NamePattern, ResourcePattern};
 
 /// The resource of actions that concern the account and not one stream, such as `ListStreams`.

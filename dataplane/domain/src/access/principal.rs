@@ -88,8 +88,8 @@ impl Principal {
     }
 }
 
-/// Ignores the partition: a policy may name the partition of its region, but a user here has the same ARN in all
+/// The rest of an ARN after its partition. A policy may name the partition of its region, but a user here has the same ARN in all
 /// regions. The account ID is unique across partitions.
-fn without_partition(arn: &str) -> Option<&str> {
-    arn.splitn(3, ':').nth(2)
+pub fn without_partition(arn: &str) -> Option<&str> {
+    Some(arn.strip_prefix("arn:")?.split_once(':')?.1)
 }

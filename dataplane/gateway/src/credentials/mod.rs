@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anabranch_domain::AccountId;
-use anabranch_domain::access::{Caller, InvalidUserArn, Permissions};
+use anabranch_domain::access::{Caller, InvalidUserArn, Permissions, without_partition};
 use anabranch_net::{Source, WatchedFile};
 use anabranch_user_files::{Yaml, read_text};
 use anabranch_wire::sigv4::SecretKey;
@@ -141,10 +141,6 @@ impl AccessKeys {
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
-}
-
-fn without_partition(arn: &str) -> Option<&str> {
-    Some(arn.strip_prefix("arn:")?.split_once(':')?.1)
 }
 
 impl fmt::Debug for AccessKeys {

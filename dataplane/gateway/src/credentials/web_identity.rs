@@ -21,7 +21,7 @@ use crate::token_keys::TokenKeys;
 /// What a server needs to accept the tokens of service accounts.
 pub struct WebIdentity {
     pub issuer_keys: IssuerKeys,
-    /// Tokens for other audiences are rejected: whoever receives them could use them here.
+    /// Tokens for other audiences are rejected: their recipient could use them here.
     pub audience: String,
     pub token_keys: Arc<TokenKeys>,
 }

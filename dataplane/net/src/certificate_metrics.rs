@@ -1,16 +1,11 @@
 //! The validity periods of the certificates that a process uses. They change when a renewed file is loaded, not when it
 //! is written: an invalid file leaves the old certificate in use.
 
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
 use prometheus::{IntGaugeVec, Opts, Registry};
 use rustls::pki_types::CertificateDer;
-
-// Tags of DER.
-const SEQUENCE: u8 = 0x30;
-const VERSION: u8 = 0xA0;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
+use x509_cert::Certificate;
+use x509_cert::der::Decode as _;
+use x509_cert::time::Time;
 
 #[derive(Debug, Clone)]
 pub struct CertificateMetrics {
@@ -49,51 +44,10 @@ impl CertificateMetrics {
 }
 
 /// `notBefore` and `notAfter` (RFC 5280, section 4.1). rustls checks them, but does not return them.
-fn validity(mut der: &[u8]) -> Option<(i64, i64)> {
-    let mut certificate = take_sequence(&mut der)?;
-    let mut fields = take_sequence(&mut certificate)?;
-    // The version is optional. The serial number follows it.
-    if take(&mut fields)?.0 == VERSION {
-        take(&mut fields)?;
-    }
-    let (_signature, _issuer) = (take_sequence(&mut fields)?, take_sequence(&mut fields)?);
-    let mut validity = take_sequence(&mut fields)?;
-    Some((take_time(&mut validity)?, take_time(&mut validity)?))
-}
-
-/// Removes the first element from `der`, and returns its tag and content.
-fn take<'a>(der: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
-    let (&[tag, first], mut rest) = der.split_first_chunk::<2>()?;
-    let mut length = usize::from(first);
-    if first >= 0x80 {
-        let (bytes, after) = rest.split_at_checked(length - 0x80)?;
-        let shifted = |sum: usize, byte: &u8| Some(sum.checked_mul(256)? + usize::from(*byte));
-        (length, rest) = (bytes.iter().try_fold(0, shifted)?, after);
-    }
-    let (content, after) = rest.split_at_checked(length)?;
-    *der = after;
-    Some((tag, content))
-}
-
-fn take_sequence<'a>(der: &mut &'a [u8]) -> Option<&'a [u8]> {
-    take(der).and_then(|(tag, content)| (tag == SEQUENCE).then_some(content))
-}
-
-fn take_time(der: &mut &[u8]) -> Option<i64> {
-    let (tag, content) = take(der)?;
-    let text = std::str::from_utf8(content).ok()?;
-    let century = match tag {
-        GENERALIZED_TIME => "",
-        UTC_TIME if text < "50" => "20",
-        UTC_TIME => "19",
-        _ => return None,
-    };
-    let text = format!("{century}{text}");
-    let (date, time) = text.split_at_checked(8)?;
-    let moment: DateTime = format!("{date}T{}", time.strip_suffix('Z')?).parse().ok()?;
-    // The year 9999 stands for no expiry, and is too late for a timestamp.
-    let timestamp = Offset::UTC.to_timestamp(moment);
-    Some(timestamp.unwrap_or(jiff::Timestamp::MAX).as_second())
+fn validity(der: &[u8]) -> Option<(i64, i64)> {
+    let validity = Certificate::from_der(der).ok()?.tbs_certificate.validity;
+    let seconds = |time: Time| i64::try_from(time.to_unix_duration().as_secs()).ok();
+    Some((seconds(validity.not_before)?, seconds(validity.not_after)?))
 }
 
 #[cfg(test)]

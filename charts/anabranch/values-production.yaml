@@ -28,7 +28,7 @@ internalTls:
 
 pool:
   minReplicas: 3
-  topologySpread: Required
+  onePodPerNode: true
   requiredZones: 3
   storage:
     size: 100Gi

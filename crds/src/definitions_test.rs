@@ -79,9 +79,12 @@ fn every_schema_is_structural() {
     });
     assert_eq!(untyped, [""; 0]);
     let forbidden = matching(|_, schema| {
-        ["$ref", "oneOf", "anyOf", "allOf", "not", "uniqueItems"]
-            .iter()
-            .any(|word| schema.get(*word).is_some())
+        // `not` is structural if it only excludes values.
+        let mut negated = schema["not"].as_object().into_iter().flat_map(Map::keys);
+        negated.any(|word| word != "enum")
+            || ["$ref", "oneOf", "anyOf", "allOf", "uniqueItems"]
+                .iter()
+                .any(|word| schema.get(*word).is_some())
     });
     assert_eq!(forbidden, [""; 0]);
     let both = matching(|_, schema| {

@@ -39,9 +39,13 @@ pub struct PodTemplate {
     #[x_kube(validation = Rule::new("self >= 1 && self <= 1000").message(refusal::SHARDS_PER_POD))]
     pub shards_per_pod: u32,
     /// How pods are spread over zones and nodes, so that the loss of one does not take a majority of replicas. `Preferred`: as
-    /// evenly as possible. `Required`: one pod per node; a pod stays pending if no node is free. `Disabled`: no constraint.
+    /// evenly as possible. `Required`: no node has two pods more than another, or a pod stays pending. `Disabled`: no
+    /// constraint.
     #[serde(default)]
     pub topology_spread: TopologySpread,
+    /// Run at most one pod of the pool on each node. A pod stays pending if no node is free.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub one_pod_per_node: Option<bool>,
     /// Spread the pods evenly over at least this number of zones. A pod stays pending if its zone has no free node. Use 3 to
     /// survive the loss of a zone. Without it, zones are only preferred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -65,6 +69,7 @@ impl Default for PodTemplate {
             resources: PodResources::default(),
             shards_per_pod: Self::default_shards_per_pod(),
             topology_spread: TopologySpread::default(),
+            one_pod_per_node: None,
             required_zones: None,
             settings: PodSettings::default(),
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde_json::Value;
 
 use crate::refusal;
 
@@ -74,6 +75,49 @@ pub fn bytes(text: &str) -> Option<u128> {
     };
     divisor = divisor.checked_mul(10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?)?;
     Some(digits.checked_mul(factor)?.div_ceil(divisor))
+}
+
+/// A quantity that was written as text or as a number.
+pub(crate) struct Text(pub(crate) String);
+
+impl<'de> Deserialize<'de> for Text {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        match Value::deserialize(from)? {
+            Value::String(text) => Ok(Self(text)),
+            Value::Number(number) => Ok(Self(number.to_string())),
+            _ => Err(de::Error::custom(
+                "expected a number, or a quantity such as `1Gi`",
+            )),
+        }
+    }
+}
+
+pub(crate) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    Ok(Text::deserialize(from)?.0)
+}
+
+pub(crate) fn optional_text<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<String>, D::Error> {
+    Ok(Option::<Text>::deserialize(from)?.map(|it| it.0))
+}
+
+/// The schema of any quantity. A structural schema has no type for text or a fraction, so this one has no type and excludes
+/// the other kinds of values. CEL rules cannot read such a field.
+pub(crate) fn any_schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "x-kubernetes-preserve-unknown-fields": true,
+        "pattern": r"^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$",
+        "maxLength": 32,
+        "maxItems": 0,
+        "maxProperties": 0,
+        "not": { "enum": ["", true, false, [], {}] },
+    })
+}
+
+/// The schema of a quantity whose numbers are whole. A CEL rule reads it as `string(self)`.
+pub(crate) fn whole_schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "x-kubernetes-int-or-string": true, "maxLength": 32 })
 }
 
 /// A limit per second: `1000`, `1Mi` or `Unlimited`.

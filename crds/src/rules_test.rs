@@ -123,7 +123,7 @@ fn a_pipe_without_kubernetes_is_validated_alike() {
     let only_in_clusters = [
         refusal::PIPE_NAME,
         refusal::FUNCTION_IMAGE,
-        refusal::RESOURCES,
+        "resources.limits.memory in body should match",
         refusal::RESERVED_LABEL,
         refusal::VOLUME_SOURCE,
         refusal::MOUNT_WITHOUT_VOLUME,

@@ -12,8 +12,8 @@ pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda
 
 #: Rules and defaults that differ from those of a release, and why no manifest notices.
 HARMLESS = {
-    # A lower minimum of storage.size.
-    "isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0",
+    # A lower minimum of storage.size, which can be a number too.
+    "isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('0')) > 0",
     # Only the name of the variable is new.
     "[has(self.split), has(self.merge), has(self.uniform), has(self.boundaries)].exists_one(is_set, is_set)",
     # Days are accepted too.
@@ -22,10 +22,13 @@ HARMLESS = {
     "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || "
     "self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')",
     # Whole numbers are accepted too.
-    "self.all(name, isQuantity(string(self[name])))",
+    "string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 "
+    "&& quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0",
     # Text for people.
     "Manual: requested by this object",
 }
+#: The grammar of Kubernetes' quantities. It replaces the rule `isQuantity`, which cannot read a field without a type.
+QUANTITY = r"^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$"
 SAME = (
     "type",
     "format",
@@ -48,6 +51,8 @@ def restrictions(path, old, new):
         return
     if old.get("type") == "string" and new.get("x-kubernetes-int-or-string"):
         new = {**new, "type": "string", "x-kubernetes-int-or-string": None}
+    if old.get("type") == "string" and ".resources." in path and new.get("pattern") == QUANTITY and "type" not in new:
+        new = {"type": "string", "maxLength": new["maxLength"]}
     yield from (f"{path}: another {key}" for key in SAME if old.get(key) != new.get(key))
     # The default of an object repeats those of its fields.
     if "properties" not in old and old.get("default") != new.get("default") and str(new.get("default")) not in HARMLESS:

@@ -16,6 +16,8 @@ def type_name(schema: Schema) -> str:
         return " or ".join(type_name(alternative) for alternative in alternatives)
     if schema.get("x-kubernetes-int-or-string"):
         return "integer or string"
+    if "pattern" in schema and "type" not in schema:
+        return "number or string"
     kind = schema.get("type", "any")
     if isinstance(kind, list):
         return " or ".join(kind)

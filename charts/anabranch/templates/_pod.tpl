@@ -73,7 +73,7 @@ annotations:
 {{- with . }}{{ toYaml . }}{{ end -}}
 {{- end -}}
 
-{{/* `resources` with all quantities as text: a custom resource has no type for a number such as 0.5. */}}
+{{/* `resources` with all quantities as text: the pods and CRDs of earlier releases reject numbers. */}}
 {{- define "anabranch.quantities" -}}
 {{- $resources := dict -}}
 {{- range $kind, $quantities := . -}}

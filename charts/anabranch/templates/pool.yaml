@@ -19,14 +19,14 @@ spec:
   {{- end }}
   shardsPerPod: {{ .shardsPerPod }}
   storage:
-    size: {{ .storage.size }}
+    size: {{ toJson .storage.size | trimAll "\"" | toYaml }}
     {{- with .storage.storageClassName }}
     storageClassName: {{ . }}
     {{- end }}
   resources:
     {{- include "anabranch.quantities" .resources | nindent 4 }}
   topologySpread: {{ .topologySpread }}
-  {{- $fields := dict "requiredZones" .requiredZones "labels" .podLabels "annotations" .podAnnotations "serviceAccountName" .serviceAccountName "volumes" .extraVolumes "volumeMounts" .extraVolumeMounts }}
+  {{- $fields := dict "onePodPerNode" .onePodPerNode "requiredZones" .requiredZones "labels" .podLabels "annotations" .podAnnotations "serviceAccountName" .serviceAccountName "volumes" .extraVolumes "volumeMounts" .extraVolumeMounts }}
   {{- range $field, $value := $fields }}
   {{- with $value }}
   {{- dict $field . | toYaml | nindent 2 }}

@@ -2,24 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use kube::KubeSchema;
-use serde::{Deserialize, Deserializer, Serialize, de};
-use serde_json::Value;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::refusal;
+use crate::quantity::{self, Text};
 
 /// CPU and memory, as in the `resources` of a container.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodResources {
-    /// Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
+    /// Reserved `cpu` and `memory`. Each is a number such as `0.5`, or a quantity such as `500m`.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
         deserialize_with = "quantities"
     )]
-    #[schemars(extend("maxProperties" = 16, "additionalProperties" = { "x-kubernetes-int-or-string": true, "maxLength": 32 }))]
-    #[x_kube(validation = Rule::new("self.all(name, isQuantity(string(self[name])))").message(refusal::RESOURCES))]
+    #[schemars(schema_with = "quantities_schema")]
     pub requests: BTreeMap<String, String>,
     /// Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
     #[serde(
@@ -27,8 +25,7 @@ pub struct PodResources {
         skip_serializing_if = "BTreeMap::is_empty",
         deserialize_with = "quantities"
     )]
-    #[schemars(extend("maxProperties" = 16, "additionalProperties" = { "x-kubernetes-int-or-string": true, "maxLength": 32 }))]
-    #[x_kube(validation = Rule::new("self.all(name, isQuantity(string(self[name])))").message(refusal::RESOURCES))]
+    #[schemars(schema_with = "quantities_schema")]
     pub limits: BTreeMap<String, String>,
 }
 
@@ -40,11 +37,10 @@ impl PodResources {
 }
 
 fn quantities<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
-    let values = BTreeMap::<String, Value>::deserialize(from)?.into_iter();
-    let texts = values.map(|(name, value)| match value {
-        Value::String(text) => Ok((name, text)),
-        Value::Number(number) => Ok((name, number.to_string())),
-        _ => Err(de::Error::custom(refusal::RESOURCES)),
-    });
-    texts.collect()
+    let values = BTreeMap::<String, Text>::deserialize(from)?.into_iter();
+    Ok(values.map(|(name, Text(text))| (name, text)).collect())
+}
+
+fn quantities_schema(generator: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "object", "maxProperties": 16, "additionalProperties": quantity::any_schema(generator) })
 }

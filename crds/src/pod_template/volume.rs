@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::refusal;
+use crate::{quantity, refusal};
 
 /// A volume with one source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -59,8 +59,12 @@ pub struct EmptyDir {
     #[schemars(length(max = 32))]
     pub medium: Option<String>,
     /// Maximum size, such as `1Gi`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 32))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "quantity::optional_text"
+    )]
+    #[schemars(schema_with = "quantity::any_schema")]
     pub size_limit: Option<String>,
 }
 

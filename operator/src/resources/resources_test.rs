@@ -116,7 +116,7 @@ fn the_topology_spread_follows_the_template() {
         (json!({}), "hostname ScheduleAnyway, zone ScheduleAnyway"),
         (
             json!({ "topologySpread": "Required" }),
-            "zone ScheduleAnyway",
+            "hostname DoNotSchedule, zone ScheduleAnyway",
         ),
         (json!({ "topologySpread": "Disabled" }), ""),
         (
@@ -129,6 +129,7 @@ fn the_topology_spread_follows_the_template() {
         ),
     ] {
         let template = template_of(spec, &[]);
+        assert_eq!(template["spec"]["affinity"], Value::Null);
         let constraints = template["spec"]["topologySpreadConstraints"].as_array();
         let found = constraints.into_iter().flatten().map(|it| {
             let key = it["topologyKey"].as_str().and_then(|it| it.split_once('/'));
@@ -142,7 +143,7 @@ fn the_topology_spread_follows_the_template() {
 }
 
 #[test]
-fn a_required_spread_adds_one_pod_per_node_to_any_affinity() {
+fn one_pod_per_node_is_added_to_any_affinity() {
     const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
     let own = json!({ "topologyKey": "rack" });
     let one_per_node = json!({
@@ -157,10 +158,7 @@ fn a_required_spread_adds_one_pod_per_node_to_any_affinity() {
             json!([own, one_per_node]),
         ),
     ] {
-        let template = template_of(
-            json!({ "topologySpread": "Required", "affinity": affinity }),
-            &[],
-        );
+        let template = template_of(json!({ "onePodPerNode": true, "affinity": affinity }), &[]);
         assert_eq!(
             template["spec"]["affinity"]["podAntiAffinity"][REQUIRED],
             expected

@@ -239,17 +239,16 @@ tls:
 
 # Mutual TLS between gateways, shard pods and the operator.
 internalTls:
-  # Let the operator issue and renew the certificate. One upgrade turns it on: pods accept plain text until all have been
-  # replaced. PRODUCTION: set this or secretName.
-  managed: false
+  # Let the operator issue and renew the certificate, unless secretName names one. One upgrade turns this on or off under load.
+  # null: on, unless secretName is "". Without TLS, records cross the network between nodes unencrypted, and any pod can read and
+  # write them if the cluster does not enforce NetworkPolicies.
+  managed: null
   # A Secret with tls.crt, tls.key and ca.crt, for example from cert-manager. All components use the same certificate, as
   # servers and as clients. Its DNS name must be serverName. Renewed certificates take effect without a restart.
-  # Without it or managed, only NetworkPolicies control access, and records cross the network
-  # between nodes unencrypted. If the cluster does not enforce NetworkPolicies, any pod can read and write them.
-  secretName: ""
-  # Strict: accept only TLS. Permissive: also accept plain text. To turn TLS on or off in a running installation, first upgrade
-  # to Permissive, wait until all pods have been replaced, and then upgrade to the final setting. The chart rejects an upgrade
-  # that skips a step.
+  secretName: null
+  # Strict: accept only TLS. Permissive: also accept plain text. To turn TLS with secretName on or off in a running installation,
+  # first upgrade to Permissive, wait until all pods have been replaced, and then upgrade to the final setting. The chart rejects
+  # an upgrade that skips a step.
   mode: Strict
   # DNS name in the certificate. It does not have to resolve.
   serverName: shard.anabranch
@@ -282,8 +281,10 @@ pool:
   resources:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 1Gi}
-  # Spread over nodes and zones: Preferred, Required (one pod per node) or Disabled.
+  # Spread over nodes and zones: Preferred, Required (evenly over the nodes, or pods stay pending) or Disabled.
   topologySpread: Preferred
+  # Run at most one shard pod on each node. Further pods stay pending.
+  onePodPerNode: false
   # Spread the pods evenly over at least this number of zones, or leave them pending. null: zones are only preferred.
   requiredZones: null
   # Labels of the pods.

@@ -124,8 +124,10 @@ async fn run_as_leader(
             }
         }
     };
+    let failures = Arc::default();
     let tls = if settings.internal_tls_managed {
-        installations::certificates_from_secret(&process, &own, &settings, shutdown).await?
+        installations::certificates_from_secret(&process, &own, &settings, &failures, shutdown)
+            .await?
     } else {
         tls
     };
@@ -134,6 +136,7 @@ async fn run_as_leader(
         name: own,
         settings,
         tls,
+        failures,
     };
     tokio::try_join!(own.run(shutdown), other_namespaces)?;
     Ok(())

@@ -142,7 +142,7 @@ def test_rights_are_named_and_few(case):
 
 
 def test_an_operator_elsewhere_has_the_rights_of_one_here():
-    """And one Secret more, which would be mounted here."""
+    """It only reads the user's certificate, while the one here issues its own."""
 
     def granted(case: str) -> tuple[list[dict], set[tuple[str, str]]]:
         documents = rendered(HERE / "cases" / f"{case}.yaml")
@@ -158,7 +158,10 @@ def test_an_operator_elsewhere_has_the_rights_of_one_here():
     secret = {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["between-pods"], "verbs": ["get"]}
     own_removal = {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["list"]}
     assert [rule for rule in elsewhere if rule not in here] == [secret]
-    assert [rule for rule in here if rule not in elsewhere] == [own_removal]
+    issues = {"apiGroups": [""], "resourceNames": ["anabranch-internal-tls"]}
+    verbs = {"secrets": ["get", "update", "create", "patch"], "configmaps": ["get", "update"]}
+    issuer = [{**issues, "resources": [kind], "verbs": it} for kind, it in verbs.items()]
+    assert [rule for rule in here if rule not in elsewhere] == [*issuer, own_removal]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.stem)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 
@@ -53,6 +54,41 @@ def test_installs_upgrades_and_leaves_what_holds_data(kubectl):
 
     helm(kubectl, "install", "anabranch", CHART)
     helm(kubectl, "uninstall", "anabranch")
+
+
+def test_a_user_without_cluster_wide_permissions_installs_and_upgrades(kubectl):
+    kubectl("create", "namespace", "tenant")
+    here = "--namespace=tenant"
+    rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "owner"}, "rules": rules}
+    kubectl.apply(json.dumps(role), here)
+    kubectl("create", "rolebinding", "owner", "--role=owner", "--user=tenant", here)
+    release = ("anabranch", CHART, here, "--kube-as-user=tenant")
+    with pytest.raises(AssertionError, match="forbidden"):
+        helm(kubectl, "install", *release, "--skip-crds")
+    assert kubectl.get("secrets,deployments", here)["items"] == []
+    helm(kubectl, "install", *release, "--skip-crds", "--set=crds.upgrade=false")
+    helm(kubectl, "upgrade", *release, "--reuse-values", "--set=gateway.replicas=3")
+    helm(kubectl, "uninstall", "anabranch", *release[2:])
+
+
+def test_the_issuer_of_the_certificate_changes_only_while_tls_is_off(kubectl):
+    def upgrade(values: str) -> None:
+        helm(kubectl, "upgrade", "anabranch", CHART, "--no-hooks", f"--set={values}")
+
+    helm(kubectl, "install", "anabranch", CHART)
+    try:
+        with pytest.raises(AssertionError, match="cannot change while TLS is on"):
+            upgrade("internalTls.secretName=own,internalTls.mode=Permissive")
+        upgrade("internalTls.managed=false")
+        with pytest.raises(AssertionError, match="cannot change from Off to Strict"):
+            upgrade("internalTls.secretName=own")
+        upgrade("internalTls.secretName=own,internalTls.mode=Permissive")
+        with pytest.raises(AssertionError, match="cannot change while TLS is on"):
+            upgrade("internalTls.mode=Permissive")
+        upgrade("internalTls.secretName=")
+    finally:
+        helm(kubectl, "uninstall", "anabranch")
 
 
 def test_a_pool_that_streams_use_is_not_deleted(kubectl):

@@ -117,12 +117,14 @@ def flows(sources: str, targets: str, ports: str) -> list[str]:
 
 def required(api: str = "4567", operator: str = "operator") -> list[str]:
     return [
+        # Also for AssumeRoleWithWebIdentity.
         *flows("shop worker test function", "gateway", api),
         *flows(f"gateway shard {operator}", "shard", "4569"),
         "worker function 9002",
         *flows("worker function", "target", "443 5432"),
         *flows("monitoring", f"gateway worker shard {operator}", "9567"),
         *flows(f"gateway worker shard function test upgrade-crds {operator}", "dns", "53/UDP 53 5353/UDP 5353"),
+        # Also for the operator's certificate, the label that turns TLS off, and the keys that sign ServiceAccount tokens.
         *flows(f"gateway worker shard upgrade-crds {operator}", "api-server", "443 6443"),
     ]
 

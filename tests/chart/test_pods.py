@@ -78,6 +78,35 @@ def test_numbers_in_the_resources_of_the_pool_become_quantities():
     assert found == {"requests": {"cpu": "0.5", "memory": "1073741824"}, "limits": {"cpu": "2", "memory": "2Gi"}}
 
 
+def test_a_number_is_a_size_of_the_pool():
+    pool = named(with_values({"pool": {"storage": {"size": 10 << 30}}}), "ShardPool", "shared")
+    assert pool["spec"]["storage"]["size"] == "10737418240"
+
+
+@pytest.mark.parametrize(
+    ("values", "secret", "mode"),
+    [
+        ({}, "anabranch-internal-tls", "Auto"),
+        ({"mode": "Permissive"}, "anabranch-internal-tls", "Permissive"),
+        ({"managed": True, "secretName": ""}, "anabranch-internal-tls", "Auto"),
+        ({"secretName": "own"}, "own", "Strict"),
+        ({"managed": True, "secretName": "own"}, "own", "Strict"),
+        ({"secretName": ""}, None, None),
+        ({"secretName": "", "mode": "Permissive"}, None, None),
+        ({"managed": False}, None, None),
+    ],
+)
+def test_the_operator_issues_the_certificate_unless_values_name_another_or_none(values, secret, mode):
+    documents = with_values({"internalTls": values})
+    operator, is_managed = env(documents, "operator"), secret == "anabranch-internal-tls"
+    assert operator.get("ANABRANCH_INTERNAL_TLS_SECRET") == secret
+    assert operator.get("ANABRANCH_INTERNAL_TLS_MODE") == env(documents, "gateway").get("ANABRANCH_INTERNAL_TLS_MODE") == mode
+    assert ("ANABRANCH_INTERNAL_TLS_MANAGED" in operator) == is_managed
+    assert ("anabranch.dev/internal-tls" in named(documents, "Service", "anabranch")["metadata"]["labels"]) == is_managed
+    filled = [it for it in documents if it["metadata"]["name"] == "anabranch-internal-tls"]
+    assert [it.get("data") for it in filled] == [None, None] * is_managed
+
+
 def test_with_only_tls_clients_get_the_ca_and_not_the_key():
     documents = with_values({"tls": {"secretName": "server", "only": True}})
     assert [port["name"] for port in named(documents, "Service", "anabranch")["spec"]["ports"]] == ["kinesis-tls"]

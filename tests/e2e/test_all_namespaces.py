@@ -25,7 +25,7 @@ def watching_all(installation: Installation) -> Iterator[Installation]:
 
 @pytest.fixture
 def tenants(cluster: Cluster, watching_all: Installation, tmp_path: Path) -> Iterator[dict[str, Installation]]:
-    """Two, of different accounts; the pods of one prove to each other, and to the operator, who they are."""
+    """Two, of different accounts; one has a certificate of its own, and the operator issues that of the other."""
     for name in ACCOUNTS:
         make_namespace(cluster, name)
     authority = Authority(tmp_path)
@@ -34,8 +34,8 @@ def tenants(cluster: Cluster, watching_all: Installation, tmp_path: Path) -> Ite
     elsewhere = f"operator.enabled=false,operator.elsewhere.namespace={watching_all.namespace}"
     found = {}
     for name, account in ACCOUNTS.items():
-        tls = SECRET if name == "left" else ""
-        values = f"{elsewhere},gateway.replicas=1,crds.upgrade=false,internalTls.secretName={tls}"
+        tls = f",internalTls.secretName={SECRET}" if name == "left" else ""
+        values = f"{elsewhere},gateway.replicas=1,crds.upgrade=false{tls}"
         found[name] = release(cluster, name, "--set", values, "--set-string", f"accountId={account}")
     yield found
     for name, tenant in found.items():

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import Installation, Load
+from e2e.installation import Installation, Load, make_namespace, release
+from harness.cluster import Cluster
 from harness.nightly import NIGHTLY
 
 SECRET = "between-pods"
@@ -116,19 +117,25 @@ def connections(address: str) -> dict[str, int]:
     return {labels.split('"')[1]: int(count) for labels, count in found}
 
 
+def until_tls_is_required(installation: Installation) -> None:
+    """With the operator's certificate, by all shard pods."""
+    installation.kubectl("wait", "configmap/anabranch-internal-tls", "--for=jsonpath={.data.mode}=strict", "--timeout=90s")
+    pods = installation.get("pods", "--selector", "app.kubernetes.io/component=shard")["items"]
+    installation.until("no pod accepts plain text", lambda: not any(answers_plain(it["status"]["podIP"]) for it in pods), 180)
+
+
 @pytest.fixture
-def off_again(installation: Installation) -> Iterator[None]:
-    """For the stories after this one, also when it failed half-way."""
-    yield
-    if modes(installation) != {"off"}:
-        change_to(installation, SECRET, "Permissive")
-        change_to(installation, "", "Strict")
+def plain(cluster: Cluster) -> Iterator[Installation]:
+    """The installation of all stories has loaded the image."""
+    make_namespace(cluster, "own-tls")
+    yield release(cluster, "own-tls", "--set", "worker.replicas=0,crds.upgrade=false,internalTls.secretName=")
+    cluster.kubectl("delete", "namespace", "own-tls", "--wait=false")
 
 
 @pytest.mark.nightly
 @pytest.mark.timeout(900)
-@pytest.mark.usefixtures("off_again")
-def test_pods_prove_themselves_from_one_upgrade_to_the_next_under_load(installation: Installation, tmp_path: Path) -> None:
+def test_pods_prove_themselves_from_one_upgrade_to_the_next_under_load(plain: Installation, tmp_path: Path) -> None:
+    installation = plain
     installation.stream("proven", 2, replication={"factor": 3})
     authority = Authority(tmp_path)
     first = authority.sign()

@@ -1,4 +1,4 @@
-"""TLS between pods with the operator's certificate: turned on by one upgrade, and renewed, under load."""
+"""TLS between pods with the operator's certificate: required from the start, and turned off, on and renewed under load."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from e2e.installation import Installation, Load, make_namespace, release
-from e2e.test_internal_tls import address_of, answers_plain, connections, modes, serial_of
+from e2e.test_internal_tls import address_of, answers_plain, connections, modes, serial_of, until_tls_is_required
 from harness.cluster import Cluster
 
-pytestmark = [pytest.mark.nightly, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 SECRET = "anabranch-internal-tls"
 SMALL = "worker.replicas=0,crds.upgrade=false"
 POD = "shared-shards-0"
@@ -25,7 +25,7 @@ STEP_SECONDS = 100
 def own(cluster: Cluster) -> Iterator[Installation]:
     """The installation of all stories has loaded the image."""
     make_namespace(cluster, "managed-tls")
-    found = release(cluster, "managed-tls", "--set", SMALL)
+    found = release(cluster, "managed-tls", "--set", f"{SMALL},internalTls.managed=false")
     found.stream("proven", 2, pool="shared", replication={"factor": 3})
     yield found
     cluster.kubectl("delete", "namespace", found.namespace, "--wait=false")
@@ -46,30 +46,59 @@ def client(own: Installation, directory: Path) -> ssl.SSLContext:
     return context
 
 
-def test_one_upgrade_ends_plain_text(own: Installation, tmp_path: Path) -> None:
+def test_a_default_installation_requires_tls(installation: Installation, tmp_path: Path) -> None:
+    installation.until_rolled_out("shared")
+    address = address_of(installation, POD)
+    assert not answers_plain(address)
+    assert serial_of(client(installation, tmp_path), address)
+    assert connections(address)["plain"] == 0
+
+
+@pytest.mark.nightly
+def test_one_upgrade_ends_plain_text_and_one_brings_it_back(own: Installation, tmp_path: Path) -> None:
     assert answers_plain(address_of(own, POD))
     with Load(own, "proven") as load:
         own.upgrade("internalTls.managed=true")
         own.until("the pool has the certificate", lambda: modes(own) == {"auto"})
         own.until_rolled_out("shared")
-        wait_for(own, "mode", "strict", 90)
+        until_tls_is_required(own)
         address = address_of(own, POD)
-        own.until("the pod refuses plain text", lambda: not answers_plain(address), 180)
         assert serial_of(client(own, tmp_path), address)
         assert connections(address)["tls"] > 0
-        for values, refusal in (
-            (["internalTls.managed=false"], "cannot change from Auto to Off"),
-            (["internalTls.managed=false", "internalTls.secretName=other"], "cannot change while TLS is on"),
-        ):
-            assert refusal in own.try_upgrade(*values).stderr
+        assert "cannot change while TLS is on" in own.try_upgrade("internalTls.secretName=other").stderr
+
+        own.upgrade("internalTls.managed=false")
+        own.until("the pool has no certificate", lambda: modes(own) == {"off"})
+        own.until_rolled_out("shared")
+        assert answers_plain(address_of(own, POD))
     load.check()
     print(f"the slowest put took {load.slowest_seconds:.2f} s")
 
 
+@pytest.mark.nightly
+def test_a_deleted_secret_comes_back_and_a_deleted_mode_is_reported(cluster: Cluster) -> None:
+    make_namespace(cluster, "deleted-tls")
+    own = release(cluster, "deleted-tls", "--set", SMALL)
+    own.stream("proven", 1, pool="shared")
+    before = own.get("secret", SECRET)["data"]
+    own.kubectl("delete", f"secret/{SECRET}", f"configmap/{SECRET}")
+    own.until("it is said", lambda: "run `helm upgrade`" in own.condition("proven", "Reconciled").get("message", ""), 90)
+    wait_for(own, "renewing", "true", 10)
+    after = own.get("secret", SECRET)["data"]
+    assert after["tls.key"] == before["tls.key"] and after["ca.crt"] != before["ca.crt"]
+    own.upgrade("commonLabels.team=shop")
+    own.until("the pool has the label", lambda: "shop" in str(own.get("statefulset", "shared-shards")["spec"]["template"]))
+    own.until_rolled_out("shared")
+    until_tls_is_required(own)
+    own.kinesis().put_record(StreamName="proven", PartitionKey="k", Data=b"x")
+    cluster.kubectl("delete", "namespace", own.namespace, "--wait=false")
+
+
+@pytest.mark.nightly
 def test_a_renewal_restarts_no_pod_and_refuses_no_connection(cluster: Cluster, tmp_path: Path) -> None:
     make_namespace(cluster, "renewed-tls")
     step = f"operator.extraArgs={{--internal-tls-renewal-step={STEP_SECONDS}}}"
-    own = release(cluster, "renewed-tls", "--set", f"{SMALL},internalTls.managed=true,{step}")
+    own = release(cluster, "renewed-tls", "--set", f"{SMALL},{step}")
     own.stream("proven", 2, pool="shared", replication={"factor": 3})
     address = address_of(own, POD)
     first = serial_of(client(own, tmp_path), address)

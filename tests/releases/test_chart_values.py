@@ -14,6 +14,8 @@ pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda
 CHART = interface.ROOT / "charts" / "anabranch"
 #: Limits that are higher now. `docs/upgrading.md` names them.
 RAISED_VALUES = {'.prometheus.resources.limits.memory = "512Mi"'}
+#: Without this value, TLS between pods is on. With it, TLS is still off.
+UNSET_VALUES = {'.internalTls.secretName = ""'}
 RAISED_SETTINGS = {
     'Deployment/anabranch-prometheus.spec.template.spec.volumes[data].emptyDir.sizeLimit = "2Gi"',
     # `[::]` includes these addresses.
@@ -61,7 +63,7 @@ def cases(source):
 def test_every_value_exists_with_the_same_default(release, tmp_path):
     charts = (release.unpack(tmp_path) / "charts" / "anabranch", CHART)
     released, today = (leaves("", yaml.safe_load((chart / "values.yaml").read_text())) for chart in charts)
-    assert released - today - RAISED_VALUES == set()
+    assert released - today - RAISED_VALUES - UNSET_VALUES == set()
 
 
 def test_values_change_the_same_objects_in_the_same_way(release, render, tmp_path):
@@ -77,6 +79,12 @@ def test_values_change_the_same_objects_in_the_same_way(release, render, tmp_pat
         added, removed = settings(released) - by_default, by_default - settings(released)
         assert added - settings(today) - RAISED_SETTINGS == set(), case.name
         assert removed & settings(today) == set(), case.name
+
+
+def test_the_released_values_still_mean_no_tls_between_pods(release, render, tmp_path):
+    values = release.unpack(tmp_path) / "charts" / "anabranch" / "values.yaml"
+    assert "INTERNAL_TLS" not in json.dumps(render(CHART, "--values", values))
+    assert "INTERNAL_TLS" in json.dumps(render(CHART))
 
 
 def test_an_upgrade_can_reuse_the_values_of_the_release(release, render, tmp_path):

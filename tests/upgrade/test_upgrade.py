@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from e2e.installation import CHART, Load, make_namespace, release
+from e2e.test_internal_tls import until_tls_is_required
 from harness.server import binary
 from image import anabranch as image
 from upgrade.consumer import Consumer
@@ -81,6 +82,7 @@ def copied(installation):
 def upgrade_under_load(installation, load):
     put_for_a_while(installation, load)
     upgrade(installation)
+    until_tls_is_required(installation)
     put_for_a_while(installation, load)
     print(f"from {RELEASE}: {len(acknowledged(load))} puts, {len(load.failures)} failed, slowest {load.slowest_seconds:.2f} s")
 
@@ -135,5 +137,9 @@ def test_no_put_fails_and_consumers_keep_their_positions(installation, tmp_path)
     # The release has the same data format, so there is a way back.
     with Load(installation, STREAM) as again:
         roll_back(installation)
+        print(f"rollback: {len(acknowledged(again))} puts, {len(again.failures)} failed, slowest {again.slowest_seconds:.2f} s")
+        # The certificate of the first upgrade is still there.
+        upgrade(installation)
+    print(f"and the next upgrade: {len(again.failures)} failed, slowest {again.slowest_seconds:.2f} s")
     assert not again.failures, again.failures[:3]
     assert acknowledged(load, again) <= {record for records in installation.records(STREAM).values() for record in records}

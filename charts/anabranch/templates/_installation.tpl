@@ -39,7 +39,7 @@ internal-tls-secret: {{ . | quote }}
 internal-tls-mode: {{ include "anabranch.internalTlsMode" $ }}
 internal-tls-name: {{ $.Values.internalTls.serverName | quote }}
 {{- end }}
-{{- if .Values.internalTls.managed }}
+{{- if include "anabranch.managesTls" . }}
 internal-tls-managed: "true"
 {{- end }}
 {{- if .Values.prometheus.install }}

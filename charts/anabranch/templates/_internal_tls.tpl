@@ -1,18 +1,27 @@
 {{/* Mutual TLS between pods. */}}
 
+{{/* Whether the operator issues the certificate. An empty secretName differs from none: it has always meant no TLS. */}}
+{{- define "anabranch.managesTls" -}}
+{{- with .Values.internalTls -}}
+{{- if and (not .secretName) (kindIs "bool" .managed | ternary .managed (kindIs "invalid" .secretName)) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The Secret with the certificate. Empty without TLS. */}}
 {{- define "anabranch.internalTlsSecret" -}}
-{{- if .Values.internalTls.managed -}}
+{{- if include "anabranch.managesTls" . -}}
 {{- include "anabranch.fullname" . }}-internal-tls
 {{- else -}}
-{{- .Values.internalTls.secretName -}}
+{{- .Values.internalTls.secretName | default "" -}}
 {{- end -}}
 {{- end -}}
 
 {{/* With Auto, the operator tells the pods when to stop accepting plain text. */}}
 {{- define "anabranch.internalTlsMode" -}}
-{{- with .Values.internalTls -}}
-{{- if and .managed (eq .mode "Strict") }}Auto{{ else if or .managed .secretName }}{{ .mode }}{{ else }}Off{{ end -}}
+{{- if and (include "anabranch.managesTls" .) (eq .Values.internalTls.mode "Strict") -}}
+Auto
+{{- else -}}
+{{- include "anabranch.internalTlsSecret" . | empty | ternary "Off" .Values.internalTls.mode -}}
 {{- end -}}
 {{- end -}}
 
@@ -30,25 +39,34 @@
 {{- end }}
 {{- end -}}
 
-{{/* With `items`, the kubelet starts no container before the operator has filled the Secret. */}}
+{{/* With `items`, the kubelet starts no container before the operator has filled the Secret and the ConfigMap. */}}
 {{- define "anabranch.internalTlsVolume" -}}
 {{- with include "anabranch.internalTlsSecret" . -}}
 - name: internal-tls
+  {{- if include "anabranch.managesTls" $ }}
+  projected:
+    defaultMode: 0440
+    sources:
+      - secret:
+          name: {{ . | quote }}
+          items:
+            {{- range list "ca.crt" "tls.crt" "tls.key" }}
+            - {key: {{ . }}, path: {{ . }}}
+            {{- end }}
+      - configMap:
+          name: {{ . | quote }}
+          items: [{key: mode, path: mode}]
+  {{- else }}
   secret:
     secretName: {{ . | quote }}
     defaultMode: 0440
-    {{- if $.Values.internalTls.managed }}
-    items:
-      {{- range list "ca.crt" "tls.crt" "tls.key" "mode" }}
-      - {key: {{ . }}, path: {{ . }}}
-      {{- end }}
-    {{- end }}
+  {{- end }}
 {{- end }}
 {{- end -}}
 
 {{/* The operator keeps the certificates that it issues, and those of other namespaces, in memory. */}}
 {{- define "anabranch.copiesCertificates" -}}
-{{- if or (eq .Values.operator.watch "AllNamespaces") .Values.internalTls.managed }}true{{ end -}}
+{{- if or (eq .Values.operator.watch "AllNamespaces") (include "anabranch.managesTls" .) }}true{{ end -}}
 {{- end -}}
 
 {{- define "anabranch.operatorTlsMounts" -}}
@@ -72,9 +90,6 @@
 {{/* Pods with plain text and pods with Strict cannot connect to each other. So a change between the two goes through Permissive, and
 only after all pods have been replaced. When the chart is rendered without a cluster, nothing is refused. */}}
 {{- define "anabranch.refuseTlsJump" -}}
-{{- if and .Values.internalTls.managed .Values.internalTls.secretName -}}
-{{- fail "internalTls.managed and internalTls.secretName are mutually exclusive: remove one of them" -}}
-{{- end -}}
 {{- $wanted := include "anabranch.internalTlsMode" . -}}
 {{- $gateway := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-gateway" (include "anabranch.fullname" .)) -}}
 {{- if and .Release.IsUpgrade $gateway -}}
@@ -82,15 +97,14 @@ only after all pods have been replaced. When the chart is rendered without a clu
 {{- range (index $gateway.spec.template.spec.containers 0).env -}}
 {{- if eq .name "ANABRANCH_INTERNAL_TLS_MODE" }}{{ $is = .value }}{{ end -}}
 {{- end -}}
-{{- $own := printf "%s-internal-tls" (include "anabranch.fullname" .) -}}
 {{- range $gateway.spec.template.spec.volumes -}}
 {{- if and (eq .name "internal-tls") (ne $wanted "Off") -}}
-{{- if and (ne .secret.secretName (include "anabranch.internalTlsSecret" $)) (or $.Values.internalTls.managed (eq .secret.secretName $own)) -}}
-{{- fail "internalTls.managed cannot change while TLS is on, because pods with the two certificates do not trust each other. First turn TLS off, by way of internalTls.mode Permissive" -}}
+{{- if ne (hasKey . "projected") (include "anabranch.managesTls" $ | empty | not) -}}
+{{- fail "the issuer of internalTls cannot change while TLS is on, because pods with the two certificates do not trust each other. First turn TLS off: upgrade with internalTls.managed false and without internalTls.secretName, and wait until all pods have been replaced" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- $isGradual := or (eq $is "Permissive") (eq $wanted "Permissive") (and (eq $is "Off") (eq $wanted "Auto")) -}}
+{{- $isGradual := or (eq $is "Permissive") (eq $wanted "Permissive") (and (ne $is "Strict") (ne $wanted "Strict")) -}}
 {{- if and (ne $is $wanted) (not $isGradual) -}}
 {{- fail (printf "internalTls cannot change from %s to %s in one step, because pods with the two settings cannot connect to each other. First upgrade with internalTls.mode Permissive and a certificate, wait until all pods have been replaced, and then upgrade to this setting" $is $wanted) -}}
 {{- end -}}

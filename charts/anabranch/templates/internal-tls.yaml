@@ -1,5 +1,5 @@
-{{- /* The operator fills this Secret, so that rendering gives the same result each time. */ -}}
-{{- if .Values.internalTls.managed }}
+{{- /* The operator fills these objects, so that rendering gives the same result each time. */ -}}
+{{- if include "anabranch.managesTls" . }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -11,4 +11,13 @@ metadata:
     # Shard pods mount it, and they outlive the release.
     helm.sh/resource-policy: keep
 type: Opaque
+---
+# Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "anabranch.internalTlsSecret" . }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "anabranch.labels" (list . "internal-tls") | nindent 4 }}
 {{- end }}

@@ -20,8 +20,8 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use anabranch_catalog_kube::{Client, connect, follow_pod_addresses};
-use anabranch_net::{CertificateMetrics, InternalTls};
+use anabranch_catalog_kube::{Client, connect, follow_pod_addresses, follow_tls_removal};
+use anabranch_net::{CertificateMetrics, InternalTls, InternalTlsMode};
 use anabranch_process::StateCache;
 use anabranch_shard_api::{KeyFile, KnownAddresses, PodAddresses};
 use anyhow::Context;
@@ -78,13 +78,22 @@ fn open_tls(
         .map(|it| InternalTls::open_with(it, Some(metrics)))
         .transpose()?;
     if let Some(tls) = &tls {
-        tasks.spawn(
-            stop_background
-                .clone()
-                .run_until_cancelled_owned(tls.follow()),
-        );
+        let ends = || stop_background.clone();
+        tasks.spawn(ends().run_until_cancelled_owned(tls.follow()));
+        if options.is_some_and(|it| it.mode == InternalTlsMode::Auto) {
+            let following = follow_release(tls.clone(), cluster.namespace.clone());
+            tasks.spawn(ends().run_until_cancelled_owned(following));
+        }
     }
     Ok(tls)
+}
+
+/// Allows plain text as soon as the release has no TLS, so that a rollback fails no request.
+async fn follow_release(tls: InternalTls, namespace: String) {
+    // Without a client, the start of the process fails with the reason.
+    if let Ok(client) = client().await {
+        follow_tls_removal(client, &namespace, |is_removed| tls.set_removed(is_removed)).await;
+    }
 }
 
 /// Reads the keys for encryption at rest. Without a file there are none.

@@ -107,12 +107,14 @@ async fn run_while_leader(
 ) -> anyhow::Result<StopReason> {
     let shutdown = shutdown.child_token();
     let _cancel_on_return = shutdown.clone().drop_guard();
-    let tls = certificates::from_secret(process, name, settings, &shutdown).await?;
+    let failures = Arc::default();
+    let tls = certificates::from_secret(process, name, settings, &failures, &shutdown).await?;
     let namespace = Namespace {
         process: Arc::clone(process),
         name: name.to_owned(),
         settings: settings.clone(),
         tls,
+        failures,
     };
     let mut controllers = std::pin::pin!(namespace.run(&shutdown));
     tokio::select! {

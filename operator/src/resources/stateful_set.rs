@@ -114,8 +114,7 @@ fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         volumes.push(json!({ "name": "encryption-keys", "secret": secret }));
     }
     if let Some(tls) = &settings.internal_tls {
-        let secret = json!({ "secretName": tls.secret, "defaultMode": 0o440 });
-        volumes.push(json!({ "name": "internal-tls", "secret": secret }));
+        volumes.push(tls_volume(tls));
     }
     let ids = ["runAsUser", "runAsGroup", "fsGroup"];
     let mut security = settings.defaults.security_context(&ids);
@@ -127,6 +126,16 @@ fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         "containers": [container(pool, settings)],
         "volumes": volumes,
     })
+}
+
+fn tls_volume(tls: &MountedTls) -> Value {
+    let name = &tls.secret;
+    if tls.mode != InternalTlsMode::Auto {
+        return json!({ "name": "internal-tls", "secret": { "secretName": name, "defaultMode": 0o440 } });
+    }
+    // The `ConfigMap` with the mode is deleted with the release. Without it, a pod requires TLS.
+    let sources = json!([{ "secret": { "name": name } }, { "configMap": { "name": name, "optional": true } }]);
+    json!({ "name": "internal-tls", "projected": { "sources": sources, "defaultMode": 0o440 } })
 }
 
 /// Adds the rules that spread the pods over nodes and zones.
@@ -144,13 +153,14 @@ fn spread(pod: &mut Value, pool: &ShardPool) {
     let mut constraints = Vec::new();
     match template.topology_spread {
         TopologySpread::Preferred => constraints.push(constraint(NODE, "ScheduleAnyway")),
-        // A spread constraint would allow a second pod as soon as each node has one.
-        TopologySpread::Required => {
-            let rules = member(member(pod, "affinity"), "podAntiAffinity");
-            let rules = member(rules, "requiredDuringSchedulingIgnoredDuringExecution");
-            add(rules, json!({ "topologyKey": NODE, "labelSelector": pods }));
-        }
+        TopologySpread::Required => constraints.push(constraint(NODE, "DoNotSchedule")),
         TopologySpread::Disabled => {}
+    }
+    // A spread constraint allows a second pod as soon as each node has one.
+    if template.one_pod_per_node == Some(true) {
+        let rules = member(member(pod, "affinity"), "podAntiAffinity");
+        let rules = member(rules, "requiredDuringSchedulingIgnoredDuringExecution");
+        add(rules, json!({ "topologyKey": NODE, "labelSelector": pods }));
     }
     if let Some(zones) = template.required_zones {
         let mut required = constraint(ZONE, "DoNotSchedule");

@@ -176,6 +176,25 @@ type: Opaque
 stringData:
   key: "made-up-for-a-snapshot-made-up-for-a-snapshot"
 ---
+# Source: anabranch/templates/internal-tls.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+  annotations:
+    # Shard pods mount it, and they outlive the release.
+    helm.sh/resource-policy: keep
+type: Opaque
+---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -192,6 +211,22 @@ metadata:
     app.kubernetes.io/component: installation
 data:
   operator-namespace: kinesis
+---
+# Source: anabranch/templates/internal-tls.yaml
+# Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
 ---
 # Source: anabranch/templates/aggregated-roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -383,10 +418,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -420,6 +455,32 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, patch, update]
+---
+# Source: anabranch/templates/operator/rbac.yaml
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-internal-tls"]
+    # Create and patch, to restore it after a deletion.
+    verbs: [get, update, create, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: ["anabranch-internal-tls"]
+    verbs: [get, update]
 ---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -548,6 +609,29 @@ subjects:
     name: anabranch-operator
     namespace: kinesis
 ---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-certificate
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -612,6 +696,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
+    # Pods accept plain text as soon as a rollback or an upgrade removes this label.
+    anabranch.dev/internal-tls: managed
 spec:
   type: ClusterIP
   selector:
@@ -703,6 +789,9 @@ spec:
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
           ports:
             - {name: kinesis, containerPort: 4567}
             - {name: admin, containerPort: 9567}
@@ -737,6 +826,7 @@ spec:
           volumeMounts:
             - {name: state, mountPath: /var/run/anabranch}
             - {name: token, mountPath: /etc/anabranch/token, readOnly: true}
+            - {name: internal-tls, mountPath: /etc/anabranch/internal-tls, readOnly: true}
       volumes:
         # Cache of the custom resources and access keys, for a container that restarts while the Kubernetes API is unavailable. It
         # is in memory and is deleted with the pod.
@@ -744,6 +834,19 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 128Mi}
         - name: token
           secret: {secretName: anabranch-token-key, defaultMode: 0440}
+        - name: internal-tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: "anabranch-internal-tls"
+                  items:
+                    - {key: ca.crt, path: ca.crt}
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "anabranch-internal-tls"
+                  items: [{key: mode, path: mode}]
 ---
 # Source: anabranch/templates/operator/deployment.yaml
 apiVersion: apps/v1
@@ -797,6 +900,10 @@ spec:
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
+            - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
+            - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "anabranch-internal-tls"}
             - {name: ANABRANCH_LOG_FORMAT, value: "json"}
             - {name: ANABRANCH_NETWORK_POLICIES, value: "true"}
             - {name: ANABRANCH_POD_LISTEN_ADDRESS, value: "::"}
@@ -885,8 +992,6 @@ spec:
 # To run pipes, set worker.credentialsSecretName to the name of that Secret.
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
-#
-# Gateways, shard pods and the operator connect to each other without TLS. For production, set internalTls.managed to true.
 #
 # Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
 #

@@ -231,6 +231,25 @@ type: Opaque
 stringData:
   key: "made-up-for-a-snapshot-made-up-for-a-snapshot"
 ---
+# Source: anabranch/templates/internal-tls.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+  annotations:
+    # Shard pods mount it, and they outlive the release.
+    helm.sh/resource-policy: keep
+type: Opaque
+---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -247,6 +266,22 @@ metadata:
     app.kubernetes.io/component: installation
 data:
   operator-namespace: kinesis
+---
+# Source: anabranch/templates/internal-tls.yaml
+# Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
 ---
 # Source: anabranch/templates/aggregated-roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -396,10 +431,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -433,6 +468,32 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, patch, update]
+---
+# Source: anabranch/templates/operator/rbac.yaml
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-internal-tls"]
+    # Create and patch, to restore it after a deletion.
+    verbs: [get, update, create, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: ["anabranch-internal-tls"]
+    verbs: [get, update]
 ---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -592,6 +653,29 @@ subjects:
     name: anabranch-operator
     namespace: kinesis
 ---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-certificate
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -679,6 +763,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
+    # Pods accept plain text as soon as a rollback or an upgrade removes this label.
+    anabranch.dev/internal-tls: managed
 spec:
   type: ClusterIP
   selector:
@@ -771,6 +857,9 @@ spec:
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
           ports:
             - {name: kinesis, containerPort: 4567}
             - {name: admin, containerPort: 9567}
@@ -805,6 +894,7 @@ spec:
           volumeMounts:
             - {name: state, mountPath: /var/run/anabranch}
             - {name: token, mountPath: /etc/anabranch/token, readOnly: true}
+            - {name: internal-tls, mountPath: /etc/anabranch/internal-tls, readOnly: true}
       volumes:
         # Cache of the custom resources and access keys, for a container that restarts while the Kubernetes API is unavailable. It
         # is in memory and is deleted with the pod.
@@ -812,6 +902,19 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 128Mi}
         - name: token
           secret: {secretName: anabranch-token-key, defaultMode: 0440}
+        - name: internal-tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: "anabranch-internal-tls"
+                  items:
+                    - {key: ca.crt, path: ca.crt}
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "anabranch-internal-tls"
+                  items: [{key: mode, path: mode}]
 ---
 # Source: anabranch/templates/operator/deployment.yaml
 apiVersion: apps/v1
@@ -865,6 +968,10 @@ spec:
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
+            - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
+            - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "anabranch-internal-tls"}
             - {name: ANABRANCH_LOG_FORMAT, value: "json"}
             - {name: ANABRANCH_NETWORK_POLICIES, value: "true"}
             - {name: ANABRANCH_POD_LISTEN_ADDRESS, value: "::"}
@@ -874,6 +981,7 @@ spec:
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
             - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.1.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
+            - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
           ports:
             - {name: admin, containerPort: 9567}
@@ -902,6 +1010,10 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - {name: certificates, mountPath: /run/anabranch}
+      volumes:
+        - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 ---
 # Source: anabranch/templates/worker/deployment.yaml
 apiVersion: apps/v1
@@ -1025,8 +1137,6 @@ spec:
 # helm test -n kinesis anabranch
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
-#
-# Gateways, shard pods and the operator connect to each other without TLS. For production, set internalTls.managed to true.
 #
 # Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
 #

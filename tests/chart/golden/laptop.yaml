@@ -82,6 +82,25 @@ type: Opaque
 stringData:
   key: "made-up-for-a-snapshot-made-up-for-a-snapshot"
 ---
+# Source: anabranch/templates/internal-tls.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+  annotations:
+    # Shard pods mount it, and they outlive the release.
+    helm.sh/resource-policy: keep
+type: Opaque
+---
 # Source: anabranch/templates/installation.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -98,6 +117,22 @@ metadata:
     app.kubernetes.io/component: installation
 data:
   operator-namespace: kinesis
+---
+# Source: anabranch/templates/internal-tls.yaml
+# Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
 ---
 # Source: anabranch/templates/prometheus/dashboards.yaml
 apiVersion: v1
@@ -133,7 +168,7 @@ metadata:
     app.kubernetes.io/component: monitoring
     grafana_dashboard: "1"
 data:
-  cluster.json: "{\n  \"uid\": \"anabranch-cluster\",\n  \"title\": \"Anabranch / Cluster\",\n  \"tags\": [\n    \"anabranch\"\n  ],\n  \"timezone\": \"\",\n  \"schemaVersion\": 39,\n  \"refresh\": \"10s\",\n  \"time\": {\n    \"from\": \"now-1h\",\n    \"to\": \"now\"\n  },\n  \"links\": [\n    {\n      \"type\": \"dashboards\",\n      \"title\": \"Anabranch\",\n      \"tags\": [\n        \"anabranch\"\n      ],\n      \"includeVars\": true,\n      \"keepTime\": true\n    }\n  ],\n  \"templating\": {\n    \"list\": [\n      {\n        \"name\": \"datasource\",\n        \"label\": \"Prometheus\",\n        \"type\": \"datasource\",\n        \"query\": \"prometheus\"\n      },\n      {\n        \"name\": \"namespace\",\n        \"label\": \"Namespace\",\n        \"type\": \"query\",\n        \"datasource\": {\n          \"type\": \"prometheus\",\n          \"uid\": \"${datasource}\"\n        },\n        \"query\": \"label_values(anabranch_shard_incoming_bytes_total, namespace)\",\n        \"refresh\": 2\n      }\n    ]\n  },\n  \"panels\": [\n    {\n      \"id\": 1,\n      \"title\": \"Requests by action\",\n      \"type\": \"timeseries\",\n      \"description\": \"Actions that begin with dynamodb: read and write the leases of the Kinesis Client Library, and those with anabranch: the positions of pipes.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 0,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"reqps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (action) (rate(anabranch_gateway_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval])) \u003e 0\",\n          \"legendFormat\": \"{{action}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 2,\n      \"title\": \"Refused requests by error\",\n      \"type\": \"timeseries\",\n      \"description\": \"InternalFailure and ServiceUnavailable are errors of the server: search the logs of the gateways for them. ProvisionedThroughputExceededException means that a consumer reads more than a shard allows. The others are errors of clients.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 0,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"reqps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (outcome) (rate(anabranch_gateway_requests_total{namespace=\\\"$namespace\\\", outcome!=\\\"ok\\\"}[$__rate_interval])) \u003e 0\",\n          \"legendFormat\": \"{{outcome}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 3,\n      \"title\": \"Latency of puts and gets, p99\",\n      \"type\": \"timeseries\",\n      \"description\": \"Without the network. If puts are slow, compare with the duration of writes to disk.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 8,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"s\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"histogram_quantile(0.99, sum by (action, le) (rate(anabranch_gateway_request_seconds_bucket{namespace=\\\"$namespace\\\", action=~\\\"(Put|Get)Records?\\\"}[$__rate_interval])))\",\n          \"legendFormat\": \"{{action}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 4,\n      \"title\": \"Duration of writes to disk, p99\",\n      \"type\": \"timeseries\",\n      \"description\": \"Each put waits for an fsync. If it is slow, use a faster storage class.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 8,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"s\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"histogram_quantile(0.99, sum by (pod, le) (rate(anabranch_store_commit_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\n          \"legendFormat\": \"{{pod}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 5,\n      \"title\": \"Throttled records by stream\",\n      \"type\": \"timeseries\",\n      \"description\": \"Records that exceed the write limit of their shard. Producers send them again. If it goes on, add shards or turn on autoscaling.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 16,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"recps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          },\n          \"links\": [\n            {\n              \"title\": \"Show the stream\",\n              \"url\": \"/d/anabranch-stream?${datasource:queryparam}\u0026${namespace:queryparam}\u0026var-stream=${__field.labels.stream}\u0026${__url_time_range}\"\n            }\n          ]\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (stream) (rate(anabranch_stream_write_throttled_records_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 6,\n      \"title\": \"Failed records by stream\",\n      \"type\": \"timeseries\",\n      \"description\": \"Records that no shard pod accepted. More than 0 for minutes means that a shard has no leader: see the runbook AnabranchPutsFailing.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 16,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"recps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          },\n          \"links\": [\n            {\n              \"title\": \"Show the stream\",\n              \"url\": \"/d/anabranch-stream?${datasource:queryparam}\u0026${namespace:queryparam}\u0026var-stream=${__field.labels.stream}\u0026${__url_time_range}\"\n            }\n          ]\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (stream) (rate(anabranch_stream_put_failed_records_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 7,\n      \"title\": \"Consumer lag\",\n      \"type\": \"timeseries\",\n      \"description\": \"Age of the oldest record that a consumer has not processed. The line is the limit of the alert AnabranchConsumerLag.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 24,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"s\",\n          \"min\": 0,\n          \"thresholds\": {\n            \"mode\": \"absolute\",\n            \"steps\": [\n              {\n                \"color\": \"green\",\n                \"value\": null\n              },\n              {\n                \"color\": \"red\",\n                \"value\": 300\n              }\n            ]\n          },\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"thresholdsStyle\": {\n              \"mode\": \"dashed\"\n            }\n          },\n          \"links\": [\n            {\n              \"title\": \"Show the stream\",\n              \"url\": \"/d/anabranch-stream?${datasource:queryparam}\u0026${namespace:queryparam}\u0026var-stream=${__field.labels.stream}\u0026${__url_time_range}\"\n            },\n            {\n              \"title\": \"Show consumers and pipes\",\n              \"url\": \"/d/anabranch-consumers?${datasource:queryparam}\u0026${namespace:queryparam}\u0026${__url_time_range}\"\n            }\n          ]\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (stream, consumer) (anabranch_consumer_lag_seconds{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{stream}} {{consumer}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 8,\n      \"title\": \"Free disk space\",\n      \"type\": \"timeseries\",\n      \"description\": \"Below the reserve, at most 1 GiB, a pod rejects puts. Enlarge the volumes before that: storage.size of the ShardPool.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 24,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"bytes\",\n          \"min\": 0,\n          \"thresholds\": {\n            \"mode\": \"absolute\",\n            \"steps\": [\n              {\n                \"color\": \"red\",\n                \"value\": null\n              },\n              {\n                \"color\": \"green\",\n                \"value\": 1073741824\n              }\n            ]\n          },\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"thresholdsStyle\": {\n              \"mode\": \"dashed\"\n            }\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"min by (pod) (anabranch_store_free_bytes{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{pod}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 9,\n      \"title\": \"Used disk space\",\n      \"type\": \"timeseries\",\n      \"description\": \"Without the newest records, which are in the write-ahead log. It grows with the retention period and the written bytes.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 32,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"bytes\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (pod) (anabranch_store_disk_bytes{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{pod}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 10,\n      \"title\": \"Operators that lead\",\n      \"type\": \"timeseries\",\n      \"description\": \"1 is normal. With 0 for minutes, no stream is created or scaled: look at the logs of the operator.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 32,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"short\",\n          \"min\": 0,\n          \"decimals\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"lineInterpolation\": \"stepAfter\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum(anabranch_operator_is_leader{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"operators\"\n        }\n      ]\n    }\n  ]\n}\n"
+  cluster.json: "{\n  \"uid\": \"anabranch-cluster\",\n  \"title\": \"Anabranch / Cluster\",\n  \"tags\": [\n    \"anabranch\"\n  ],\n  \"timezone\": \"\",\n  \"schemaVersion\": 39,\n  \"refresh\": \"10s\",\n  \"time\": {\n    \"from\": \"now-1h\",\n    \"to\": \"now\"\n  },\n  \"links\": [\n    {\n      \"type\": \"dashboards\",\n      \"title\": \"Anabranch\",\n      \"tags\": [\n        \"anabranch\"\n      ],\n      \"includeVars\": true,\n      \"keepTime\": true\n    }\n  ],\n  \"templating\": {\n    \"list\": [\n      {\n        \"name\": \"datasource\",\n        \"label\": \"Prometheus\",\n        \"type\": \"datasource\",\n        \"query\": \"prometheus\"\n      },\n      {\n        \"name\": \"namespace\",\n        \"label\": \"Namespace\",\n        \"type\": \"query\",\n        \"datasource\": {\n          \"type\": \"prometheus\",\n          \"uid\": \"${datasource}\"\n        },\n        \"query\": \"label_values(anabranch_shard_incoming_bytes_total, namespace)\",\n        \"refresh\": 2\n      }\n    ]\n  },\n  \"panels\": [\n    {\n      \"id\": 1,\n      \"title\": \"Requests by action\",\n      \"type\": \"timeseries\",\n      \"description\": \"Actions that begin with dynamodb: read and write the leases of the Kinesis Client Library, and those with anabranch: the positions of pipes.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 0,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"reqps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (action) (rate(anabranch_gateway_requests_total{namespace=\\\"$namespace\\\"}[$__rate_interval])) \u003e 0\",\n          \"legendFormat\": \"{{action}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 2,\n      \"title\": \"Refused requests by error\",\n      \"type\": \"timeseries\",\n      \"description\": \"InternalFailure and ServiceUnavailable are errors of the server: search the logs of the gateways for them. ProvisionedThroughputExceededException means that a consumer reads more than a shard allows. The others are errors of clients.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 0,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"reqps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (outcome) (rate(anabranch_gateway_requests_total{namespace=\\\"$namespace\\\", outcome!=\\\"ok\\\"}[$__rate_interval])) \u003e 0\",\n          \"legendFormat\": \"{{outcome}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 3,\n      \"title\": \"Latency of puts and gets, p99\",\n      \"type\": \"timeseries\",\n      \"description\": \"Without the network. If puts are slow, compare with the duration of writes to disk.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 8,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"s\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"histogram_quantile(0.99, sum by (action, le) (rate(anabranch_gateway_request_seconds_bucket{namespace=\\\"$namespace\\\", action=~\\\"(Put|Get)Records?\\\"}[$__rate_interval])))\",\n          \"legendFormat\": \"{{action}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 4,\n      \"title\": \"Duration of writes to disk, p99\",\n      \"type\": \"timeseries\",\n      \"description\": \"Each put waits for an fsync. If it is slow, use a faster storage class.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 8,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"s\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"histogram_quantile(0.99, sum by (pod, le) (rate(anabranch_store_commit_seconds_bucket{namespace=\\\"$namespace\\\"}[$__rate_interval])))\",\n          \"legendFormat\": \"{{pod}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 5,\n      \"title\": \"Throttled records by stream\",\n      \"type\": \"timeseries\",\n      \"description\": \"Records that exceed the write limit of their shard. Producers send them again. If it goes on, add shards or turn on autoscaling.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 16,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"recps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          },\n          \"links\": [\n            {\n              \"title\": \"Show the stream\",\n              \"url\": \"/d/anabranch-stream?${datasource:queryparam}\u0026${namespace:queryparam}\u0026var-stream=${__field.labels.stream}\u0026${__url_time_range}\"\n            }\n          ]\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (stream) (rate(anabranch_stream_write_throttled_records_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 6,\n      \"title\": \"Failed records by stream\",\n      \"type\": \"timeseries\",\n      \"description\": \"Records that no shard pod accepted. More than 0 for minutes means that a shard has no leader: see the runbook AnabranchPutsFailing.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 16,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"recps\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          },\n          \"links\": [\n            {\n              \"title\": \"Show the stream\",\n              \"url\": \"/d/anabranch-stream?${datasource:queryparam}\u0026${namespace:queryparam}\u0026var-stream=${__field.labels.stream}\u0026${__url_time_range}\"\n            }\n          ]\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum by (stream) (rate(anabranch_stream_put_failed_records_total{namespace=\\\"$namespace\\\"}[$__rate_interval]))\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 7,\n      \"title\": \"Consumer lag\",\n      \"type\": \"timeseries\",\n      \"description\": \"Age of the oldest record that a consumer has not processed. The line is the limit of the alert AnabranchConsumerLag.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 24,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"s\",\n          \"min\": 0,\n          \"thresholds\": {\n            \"mode\": \"absolute\",\n            \"steps\": [\n              {\n                \"color\": \"green\",\n                \"value\": null\n              },\n              {\n                \"color\": \"red\",\n                \"value\": 300\n              }\n            ]\n          },\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"thresholdsStyle\": {\n              \"mode\": \"dashed\"\n            }\n          },\n          \"links\": [\n            {\n              \"title\": \"Show the stream\",\n              \"url\": \"/d/anabranch-stream?${datasource:queryparam}\u0026${namespace:queryparam}\u0026var-stream=${__field.labels.stream}\u0026${__url_time_range}\"\n            },\n            {\n              \"title\": \"Show consumers and pipes\",\n              \"url\": \"/d/anabranch-consumers?${datasource:queryparam}\u0026${namespace:queryparam}\u0026${__url_time_range}\"\n            }\n          ]\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (stream, consumer) (anabranch_consumer_lag_seconds{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{stream}} {{consumer}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 8,\n      \"title\": \"Free disk space\",\n      \"type\": \"timeseries\",\n      \"description\": \"Below the reserve, at most 1 GiB, a pod rejects puts. Enlarge the volumes before that: storage.size of the ShardPool.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 24,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"bytes\",\n          \"min\": 0,\n          \"thresholds\": {\n            \"mode\": \"absolute\",\n            \"steps\": [\n              {\n                \"color\": \"red\",\n                \"value\": null\n              },\n              {\n                \"color\": \"green\",\n                \"value\": 1073741824\n              }\n            ]\n          },\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"thresholdsStyle\": {\n              \"mode\": \"dashed\"\n            }\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"min by (pod) (anabranch_store_free_bytes{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{pod}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 9,\n      \"title\": \"Used disk space\",\n      \"type\": \"timeseries\",\n      \"description\": \"Without the newest records, which are in the write-ahead log. It grows with the retention period and the written bytes.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 32,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"bytes\",\n          \"min\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (pod) (anabranch_store_disk_bytes{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{pod}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 10,\n      \"title\": \"Operators that lead\",\n      \"type\": \"timeseries\",\n      \"description\": \"1 is normal. With 0 for minutes, no stream is created or scaled: look at the logs of the operator.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 32,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"short\",\n          \"min\": 0,\n          \"decimals\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"lineInterpolation\": \"stepAfter\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"sum(anabranch_operator_is_leader{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"operators\"\n        }\n      ]\n    },\n    {\n      \"id\": 11,\n      \"title\": \"Under-replicated shards\",\n      \"type\": \"timeseries\",\n      \"description\": \"Shards with a replica that is down or behind. This is normal while a pod restarts. If it lasts, run `anabranch status --pods`.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 40,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"short\",\n          \"min\": 0,\n          \"decimals\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"lineInterpolation\": \"stepAfter\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (stream) (anabranch_operator_shards_under_replicated{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 12,\n      \"title\": \"Shards without a majority\",\n      \"type\": \"timeseries\",\n      \"description\": \"Puts to these shards fail. `anabranch status --pods` names the pods to bring back.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 40,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"short\",\n          \"min\": 0,\n          \"decimals\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"lineInterpolation\": \"stepAfter\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (stream) (anabranch_operator_shards_unavailable{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 13,\n      \"title\": \"Shards with lost volumes\",\n      \"type\": \"timeseries\",\n      \"description\": \"Most or all replicas are lost. Keep the remaining volumes, and read the condition DataLost of the stream.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 0,\n        \"y\": 48,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"short\",\n          \"min\": 0,\n          \"decimals\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"lineInterpolation\": \"stepAfter\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (stream) (anabranch_operator_shards_lost{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{stream}}\"\n        }\n      ]\n    },\n    {\n      \"id\": 14,\n      \"title\": \"Objects that are not reconciled\",\n      \"type\": \"timeseries\",\n      \"description\": \"The operator fails, is blocked or is paused. The condition Reconciled of the pool or stream says why.\",\n      \"datasource\": {\n        \"type\": \"prometheus\",\n        \"uid\": \"${datasource}\"\n      },\n      \"gridPos\": {\n        \"x\": 12,\n        \"y\": 48,\n        \"w\": 12,\n        \"h\": 8\n      },\n      \"fieldConfig\": {\n        \"defaults\": {\n          \"unit\": \"short\",\n          \"min\": 0,\n          \"decimals\": 0,\n          \"custom\": {\n            \"fillOpacity\": 10,\n            \"showPoints\": \"never\",\n            \"lineInterpolation\": \"stepAfter\"\n          }\n        },\n        \"overrides\": []\n      },\n      \"options\": {\n        \"legend\": {\n          \"showLegend\": true,\n          \"displayMode\": \"list\",\n          \"placement\": \"bottom\"\n        },\n        \"tooltip\": {\n          \"mode\": \"multi\",\n          \"sort\": \"desc\"\n        }\n      },\n      \"targets\": [\n        {\n          \"refId\": \"A\",\n          \"expr\": \"max by (kind) (anabranch_operator_objects_not_reconciled{namespace=\\\"$namespace\\\"})\",\n          \"legendFormat\": \"{{kind}}\"\n        }\n      ]\n    }\n  ]\n}\n"
 ---
 # Source: anabranch/templates/prometheus/dashboards.yaml
 apiVersion: v1
@@ -392,6 +427,13 @@ data:
             annotations:
               summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
               runbook: docs/runbooks/operator-down.md
+          - alert: AnabranchNotReconciled
+            expr: max by (namespace) (anabranch_operator_objects_not_reconciled) > 0
+            for: 15m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The operator does not apply the spec of some streams or pools in the namespace {{ $labels.namespace }}'
+              runbook: docs/runbooks/not-reconciled.md
           - alert: AnabranchWorkerDown
             expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
             for: 5m
@@ -528,10 +570,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -565,6 +607,32 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, patch, update]
+---
+# Source: anabranch/templates/operator/rbac.yaml
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-internal-tls"]
+    # Create and patch, to restore it after a deletion.
+    verbs: [get, update, create, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: ["anabranch-internal-tls"]
+    verbs: [get, update]
 ---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -719,6 +787,29 @@ subjects:
     name: anabranch-operator
     namespace: kinesis
 ---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-certificate
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
 # Source: anabranch/templates/operator/removal-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -806,6 +897,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
+    # Pods accept plain text as soon as a rollback or an upgrade removes this label.
+    anabranch.dev/internal-tls: managed
 spec:
   type: ClusterIP
   selector:
@@ -1019,6 +1112,9 @@ spec:
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
           ports:
             - {name: kinesis, containerPort: 4567}
             - {name: admin, containerPort: 9567}
@@ -1053,6 +1149,7 @@ spec:
           volumeMounts:
             - {name: state, mountPath: /var/run/anabranch}
             - {name: token, mountPath: /etc/anabranch/token, readOnly: true}
+            - {name: internal-tls, mountPath: /etc/anabranch/internal-tls, readOnly: true}
       volumes:
         # Cache of the custom resources and access keys, for a container that restarts while the Kubernetes API is unavailable. It
         # is in memory and is deleted with the pod.
@@ -1060,6 +1157,19 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 128Mi}
         - name: token
           secret: {secretName: anabranch-token-key, defaultMode: 0440}
+        - name: internal-tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: "anabranch-internal-tls"
+                  items:
+                    - {key: ca.crt, path: ca.crt}
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "anabranch-internal-tls"
+                  items: [{key: mode, path: mode}]
 ---
 # Source: anabranch/templates/operator/deployment.yaml
 apiVersion: apps/v1
@@ -1113,6 +1223,10 @@ spec:
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
+            - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
+            - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "anabranch-internal-tls"}
             - {name: ANABRANCH_LOG_FORMAT, value: "text"}
             - {name: ANABRANCH_NETWORK_POLICIES, value: "false"}
             - {name: ANABRANCH_POD_LISTEN_ADDRESS, value: "::"}
@@ -1123,6 +1237,7 @@ spec:
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
             - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.1.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
+            - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
           ports:
             - {name: admin, containerPort: 9567}
@@ -1151,6 +1266,10 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - {name: certificates, mountPath: /run/anabranch}
+      volumes:
+        - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 ---
 # Source: anabranch/templates/prometheus/prometheus.yaml
 apiVersion: apps/v1
@@ -1182,7 +1301,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 93c38967a7e09d5045156e6708ce69af641df5893178f41482e0746db849d2b5
+        checksum/config: 3686a5ee21a9da3ca420c6e4375e9795819bf3ae5124caaa5969723b21a48dc0
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -1350,8 +1469,6 @@ spec:
 # WARNING: Any user who may create a Pipe can read every Secret and stream of the namespace. Set worker.admissionPolicy to true.
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
-#
-# Gateways, shard pods and the operator connect to each other without TLS. For production, set internalTls.managed to true.
 #
 # Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
 #

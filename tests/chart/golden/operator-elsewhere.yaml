@@ -383,6 +383,13 @@ data:
             annotations:
               summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
               runbook: docs/runbooks/operator-down.md
+          - alert: AnabranchNotReconciled
+            expr: max by (namespace) (anabranch_operator_objects_not_reconciled) > 0
+            for: 15m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The operator does not apply the spec of some streams or pools in the namespace {{ $labels.namespace }}'
+              runbook: docs/runbooks/not-reconciled.md
           - alert: AnabranchWorkerDown
             expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
             for: 5m
@@ -519,10 +526,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -1037,7 +1044,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 93c38967a7e09d5045156e6708ce69af641df5893178f41482e0746db849d2b5
+        checksum/config: 3686a5ee21a9da3ca420c6e4375e9795819bf3ae5124caaa5969723b21a48dc0
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

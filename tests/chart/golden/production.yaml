@@ -445,10 +445,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -1406,6 +1406,13 @@ spec:
           annotations:
             summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
             runbook: docs/runbooks/operator-down.md
+        - alert: AnabranchNotReconciled
+          expr: max by (namespace) (anabranch_operator_objects_not_reconciled) > 0
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The operator does not apply the spec of some streams or pools in the namespace {{ $labels.namespace }}'
+            runbook: docs/runbooks/not-reconciled.md
         - alert: AnabranchWorkerDown
           expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
           for: 5m

@@ -314,6 +314,22 @@ metadata:
 data:
   operator-namespace: kinesis
 ---
+# Source: anabranch/templates/internal-tls.yaml
+# Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+---
 # Source: anabranch/templates/aggregated-roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -462,10 +478,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -518,6 +534,11 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [secrets]
+    resourceNames: ["anabranch-internal-tls"]
+    # Create and patch, to restore it after a deletion.
+    verbs: [get, update, create, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
     resourceNames: ["anabranch-internal-tls"]
     verbs: [get, update]
 ---
@@ -789,6 +810,8 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
+    # Pods accept plain text as soon as a rollback or an upgrade removes this label.
+    anabranch.dev/internal-tls: managed
 spec:
   type: ClusterIP
   selector:
@@ -936,14 +959,18 @@ spec:
         - name: tls
           secret: {secretName: anabranch-tls, defaultMode: 0440}
         - name: internal-tls
-          secret:
-            secretName: "anabranch-internal-tls"
+          projected:
             defaultMode: 0440
-            items:
-              - {key: ca.crt, path: ca.crt}
-              - {key: tls.crt, path: tls.crt}
-              - {key: tls.key, path: tls.key}
-              - {key: mode, path: mode}
+            sources:
+              - secret:
+                  name: "anabranch-internal-tls"
+                  items:
+                    - {key: ca.crt, path: ca.crt}
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "anabranch-internal-tls"
+                  items: [{key: mode, path: mode}]
 ---
 # Source: anabranch/templates/operator/deployment.yaml
 apiVersion: apps/v1
@@ -1206,7 +1233,8 @@ spec:
     requests:
       cpu: "1"
       memory: 2Gi
-  topologySpread: Required
+  topologySpread: Preferred
+  onePodPerNode: true
   requiredZones: 3
 ---
 # Source: anabranch/templates/pool-policy.yaml

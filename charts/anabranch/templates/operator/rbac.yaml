@@ -62,10 +62,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator never creates or deletes one.
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -124,7 +124,7 @@ subjects:
   - kind: ServiceAccount
     name: {{ $operator }}
     namespace: {{ $operatorNamespace }}
-{{- if or .Values.internalTls.managed (and (not .Values.operator.enabled) .Values.internalTls.secretName) }}
+{{- if or (include "anabranch.managesTls" .) (and (not .Values.operator.enabled) .Values.internalTls.secretName) }}
 ---
 # The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -138,7 +138,16 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ include "anabranch.internalTlsSecret" . | quote }}]
-    verbs: [get{{ if .Values.internalTls.managed }}, update{{ end }}]
+    {{- if include "anabranch.managesTls" . }}
+    # Create and patch, to restore it after a deletion.
+    verbs: [get, update, create, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ include "anabranch.internalTlsSecret" . | quote }}]
+    verbs: [get, update]
+    {{- else }}
+    verbs: [get]
+    {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

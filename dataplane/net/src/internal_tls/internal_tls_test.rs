@@ -347,7 +347,8 @@ fn an_error_names_the_invalid_file_and_its_required_content() {
 async fn plain_connections_end_when_the_mode_file_says_strict() {
     let pod = Secret::by(&Authority::new("ours"));
     let mode = pod.0.path().join("mode");
-    assert!(pod.open_as(InternalTlsMode::Auto).is_err(), "no file");
+    fs::write(&mode, "off").expect("written");
+    assert!(pod.open_as(InternalTlsMode::Auto).is_err(), "no mode");
     fs::write(&mode, "permissive").expect("written");
     let tls = pod.open_as(InternalTlsMode::Auto).expect("valid");
     let (at, old) = (
@@ -362,7 +363,7 @@ async fn plain_connections_end_when_the_mode_file_says_strict() {
     open.read_u8().await.expect("the server's settings");
 
     fs::write(&mode, "strict").expect("written");
-    let PlainText::AsInFile(file) = &tls.plain_text else {
+    let PlainText::Auto { file, .. } = &tls.plain_text else {
         panic!("the mode is not watched");
     };
     assert!(file.refresh().expect("valid"));
@@ -375,4 +376,22 @@ async fn plain_connections_end_when_the_mode_file_says_strict() {
     let limit = std::time::Duration::from_secs(10);
     let ended = tokio::time::timeout(limit, open.read_to_end(&mut rest)).await;
     assert!(ended.is_ok(), "the open connection stays");
+}
+
+#[tokio::test]
+async fn without_a_mode_file_tls_is_required_until_the_release_removes_it() {
+    let pod = Secret::by(&Authority::new("ours"));
+    let tls = pod.open_as(InternalTlsMode::Auto).expect("valid");
+    let (at, old) = (
+        serve(Some(tls.clone())).await.address,
+        serve(None).await.address,
+    );
+    for is_removed in [false, true, false] {
+        tls.set_removed(is_removed);
+        assert_eq!(reaches(&Tcp, at).await.is_ok(), is_removed);
+        assert_eq!(reaches(&tls, old).await.is_ok(), is_removed);
+    }
+    let strict = pod.open_as(InternalTlsMode::Strict).expect("valid");
+    strict.set_removed(true);
+    reaches(&strict, old).await.expect_err("a plain server");
 }

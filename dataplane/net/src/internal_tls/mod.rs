@@ -2,7 +2,7 @@
 //!
 //! A process belongs to the cluster if its certificate is signed by the cluster's certificate authority (CA) and has
 //! the configured DNS name. All processes use the same name and may share one Secret, because pod addresses change.
-//! **Invariants:** both ends verify each other's certificate on every connection. Except in `Permissive` mode, no data
+//! **Invariants:** both ends verify each other's certificate on every connection. Unless plain text is allowed, no data
 //! is exchanged without that. A renewed certificate applies to new connections.
 
 mod args;
@@ -107,6 +107,11 @@ impl InternalTls {
         async move {
             tokio::join!(certificates, mode);
         }
+    }
+
+    /// In the mode `Auto`, allows plain text while the installation is on its way to a release without TLS.
+    pub fn set_removed(&self, is_removed: bool) {
+        self.plain_text.set_tls_removed(is_removed);
     }
 
     fn plain(&self, socket: tokio::net::TcpStream) -> Box<dyn Io> {

@@ -4,10 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tracing::warn;
 
 use super::{InternalTlsMode, InternalTlsOptions};
 use crate::watched_file::{RELOAD_INTERVAL, Source, WatchedFile};
@@ -16,10 +18,14 @@ use crate::watched_file::{RELOAD_INTERVAL, Source, WatchedFile};
 pub(super) enum PlainText {
     Allowed,
     Refused,
-    AsInFile(Arc<WatchedFile<ModeFile>>),
+    Auto {
+        file: Arc<WatchedFile<ModeFile>>,
+        /// Allows plain text whatever the file says.
+        is_tls_removed: Arc<AtomicBool>,
+    },
 }
 
-/// Has the word `strict` or `permissive`.
+/// Has the word `strict` or `permissive`. A missing file means `strict`.
 pub(super) struct ModeFile(PathBuf);
 
 impl Source for ModeFile {
@@ -33,7 +39,10 @@ impl Source for ModeFile {
 
     fn load(&self) -> io::Result<bool> {
         let error = |why: String| io::Error::other(format!("{}: {why}", self.0.display()));
-        let text = std::fs::read_to_string(&self.0).map_err(|it| error(it.to_string()))?;
+        let text = match std::fs::read_to_string(&self.0) {
+            Err(failure) if failure.kind() == io::ErrorKind::NotFound => return Ok(false),
+            read => read.map_err(|it| error(it.to_string()))?,
+        };
         match text.trim() {
             "permissive" => Ok(true),
             "strict" => Ok(false),
@@ -49,7 +58,10 @@ impl PlainText {
             InternalTlsMode::Permissive => Self::Allowed,
             InternalTlsMode::Auto => {
                 let file = ModeFile(options.directory.join("mode"));
-                Self::AsInFile(Arc::new(WatchedFile::open(file)?))
+                Self::Auto {
+                    file: Arc::new(WatchedFile::open(file)?),
+                    is_tls_removed: Arc::default(),
+                }
             }
         })
     }
@@ -58,13 +70,27 @@ impl PlainText {
         match self {
             Self::Allowed => true,
             Self::Refused => false,
-            Self::AsInFile(file) => *file.current(),
+            Self::Auto {
+                file,
+                is_tls_removed,
+            } => *file.current() || is_tls_removed.load(Ordering::Relaxed),
+        }
+    }
+
+    pub(super) fn set_tls_removed(&self, is_removed: bool) {
+        if let Self::Auto { is_tls_removed, .. } = self
+            && is_tls_removed.swap(is_removed, Ordering::Relaxed) != is_removed
+        {
+            warn!(
+                has_tls = !is_removed,
+                "the release has changed TLS between pods"
+            );
         }
     }
 
     /// Reloads the file, if there is one.
     pub(super) async fn follow(self) {
-        if let Self::AsInFile(file) = self {
+        if let Self::Auto { file, .. } = self {
             file.follow(RELOAD_INTERVAL).await;
         }
     }

@@ -1,24 +1,28 @@
 //! Issues and renews the certificate for TLS between pods, and decides when plain text ends.
 //!
-//! The chart creates an empty Secret, and the operator fills it. Its entry `mode` is `permissive` while a gateway or a shard
-//! pod runs without the certificate, and `strict` otherwise. So one upgrade takes an installation from plain text to TLS.
+//! The chart creates an empty Secret and an empty `ConfigMap` of the same name, and the operator fills them. The entry `mode` of
+//! the `ConfigMap` is `permissive` while a gateway or a shard pod runs without the certificate, and `strict` otherwise. So one
+//! upgrade takes an installation from plain text to TLS. The Secret outlives a release. The mode must not: after a rollback, the
+//! next upgrade would start with `strict`.
 
 mod plan;
 
 use std::collections::BTreeMap;
 
+use anabranch_crds::labels::MANAGED_BY;
 use anabranch_net::InternalTlsMode;
 use anyhow::Context as _;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::ResourceExt as _;
-use kube::api::{ListParams, PostParams};
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, date_time_ymd,
 };
-use tracing::info;
+use serde_json::json;
+use tracing::{info, warn};
 
 use self::plan::{Identity, LIFETIME, Question, State};
 use super::Settings;
@@ -26,22 +30,72 @@ use super::Settings;
 const STATE: &str = "state.json";
 /// Annotation of the Secret that starts a renewal. The operator removes it when the renewal has started.
 const RENEW: &str = "anabranch.dev/renew";
-/// Annotations of the Secret for people and for `kubectl wait`.
-const MODE: &str = "anabranch.dev/mode";
+/// Annotation of the Secret for people and for `kubectl wait`.
 const RENEWING: &str = "anabranch.dev/renewing";
+/// Entry of the `ConfigMap`, and so the name of a file.
+pub(super) const MODE: &str = "mode";
 /// The pods that connect to each other.
 const PEERS: &str = "app.kubernetes.io/part-of=anabranch,app.kubernetes.io/component in (gateway,shard),!anabranch.dev/pipe";
 /// A certificate is valid this long before it is issued, for nodes whose clock is behind.
 const BACKDATING: SignedDuration = SignedDuration::from_hours(24);
 
-/// Takes the next step, if one is due. Returns the Secret as it is afterwards.
+/// Takes the next step, if one is due. Returns the Secret as it is afterwards. `last` is the previous result.
 pub(super) async fn reconcile(
-    client: &kube::Client,
-    stored: Secret,
+    secrets: &kube::Api<Secret>,
+    name: &str,
+    last: Option<&Secret>,
     settings: &Settings,
 ) -> anyhow::Result<Secret> {
-    let (name, namespace) = (stored.name_any(), stored.namespace().unwrap_or_default());
-    let pods = kube::Api::<Pod>::namespaced(client.clone(), &namespace);
+    let stored = secrets.get_opt(name).await;
+    let stored = match stored.with_context(|| format!("read Secret {name}"))? {
+        Some(stored) => stored,
+        None => create_again(secrets, last.with_context(|| missing("Secret", name))?).await?,
+    };
+    let secret = updated(&stored, last, settings, Timestamp::now())?;
+    if secret == stored {
+        return Ok(stored);
+    }
+    let (namespace, is_renewing) = (secret.namespace(), secret.annotations().get(RENEWING));
+    info!(
+        namespace,
+        secret = name,
+        is_renewing,
+        "updating the certificate for TLS between pods"
+    );
+    let written = secrets.replace(name, &PostParams::default(), &secret).await;
+    written.with_context(|| format!("update Secret {name}"))
+}
+
+fn missing(kind: &str, name: &str) -> String {
+    format!("{kind} {name} does not exist: run `helm upgrade` to create it")
+}
+
+/// Creates a deleted Secret without its data. It applies it, because a Role cannot limit a POST to one name.
+async fn create_again(secrets: &kube::Api<Secret>, last: &Secret) -> anyhow::Result<Secret> {
+    let name = last.name_any();
+    warn!(
+        secret = name,
+        "the certificate for TLS between pods was deleted, restoring it"
+    );
+    // Helm recognises its objects by this label. It would conflict with another owner of those that change.
+    let mut labels = last.labels().clone();
+    labels.retain(|label, _| label == "app.kubernetes.io/managed-by");
+    let metadata = json!({ "name": name, "labels": labels, "annotations": last.annotations() });
+    let secret =
+        Patch::Apply(json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata }));
+    let created = secrets
+        .patch(&name, &PatchParams::apply(MANAGED_BY), &secret)
+        .await;
+    created.with_context(|| format!("create Secret {name}"))
+}
+
+/// Tells the pods whether to accept plain text. Returns the mode.
+pub(super) async fn publish_mode(
+    client: &kube::Client,
+    (namespace, name): (&str, &str),
+    settings: &Settings,
+) -> anyhow::Result<String> {
+    let pods = kube::Api::<Pod>::namespaced(client.clone(), namespace);
     let pods = pods.list(&ListParams::default().labels(PEERS)).await;
     let has_plain_pods = pods.context("list the pods")?.iter().any(is_plain);
     let mode = match settings.internal_tls.mode() {
@@ -49,17 +103,18 @@ pub(super) async fn reconcile(
         InternalTlsMode::Auto => InternalTlsMode::Strict,
         fixed => fixed,
     };
-    let secret = updated(&stored, mode, settings, Timestamp::now())?;
-    if secret == stored {
-        return Ok(stored);
+    let mode = mode.to_string();
+    let maps = kube::Api::<ConfigMap>::namespaced(client.clone(), namespace);
+    let map = maps.get_opt(name).await;
+    let map = map.with_context(|| format!("read ConfigMap {name}"))?;
+    let mut map = map.with_context(|| missing("ConfigMap", name))?;
+    let data = map.data.get_or_insert_with(BTreeMap::new);
+    if data.insert(MODE.to_owned(), mode.clone()).as_ref() != Some(&mode) {
+        info!(namespace, mode, "changing the mode of TLS between pods");
+        let written = maps.replace(name, &PostParams::default(), &map).await;
+        written.with_context(|| format!("update ConfigMap {name}"))?;
     }
-    let is_renewing = secret.annotations().get(RENEWING);
-    info!(namespace, secret = name, %mode, is_renewing, "updating the certificate for TLS between pods");
-    let secrets = kube::Api::<Secret>::namespaced(client.clone(), &namespace);
-    let written = secrets
-        .replace(&name, &PostParams::default(), &secret)
-        .await;
-    written.with_context(|| format!("update Secret {name}"))
+    Ok(mode)
 }
 
 /// Whether the pod can still run, and has no certificate.
@@ -71,14 +126,19 @@ fn is_plain(pod: &Pod) -> bool {
 
 fn updated(
     stored: &Secret,
-    mode: InternalTlsMode,
+    last: Option<&Secret>,
     settings: &Settings,
     now: Timestamp,
 ) -> anyhow::Result<Secret> {
     let mut secret = stored.clone();
     let data = secret.data.get_or_insert_with(BTreeMap::new);
+    // Pods still use the certificate of an emptied Secret, so a renewal replaces it.
+    let lost = last
+        .and_then(|it| it.data.as_ref()?.get(STATE))
+        .filter(|_| !data.contains_key(STATE));
     let state = data
         .get(STATE)
+        .or(lost)
         .map(|it| serde_json::from_slice::<State>(&it.0));
     let state = state.transpose().map_err(|_| {
         // The parser's message could quote a key.
@@ -90,24 +150,22 @@ fn updated(
     let question = Question {
         now,
         step_seconds: settings.internal_tls_renewal_step.into(),
-        is_renewal_requested: stored.annotations().contains_key(RENEW),
+        is_renewal_requested: lost.is_some() || stored.annotations().contains_key(RENEW),
     };
     let state = State::after(state, &question, || {
         issue(&settings.internal_tls.name(), now)
     })?;
-    let own = [
-        (STATE, serde_json::to_string(&state)?),
-        ("mode", mode.to_string()),
-    ];
+    let own = [(STATE, serde_json::to_string(&state)?)];
     for (name, content) in state.files().into_iter().chain(own) {
         data.insert(name.to_owned(), ByteString(content.into_bytes()));
     }
     let annotations = secret.annotations_mut();
-    annotations.insert(MODE.to_owned(), mode.to_string());
     annotations.insert(RENEWING.to_owned(), state.is_renewing().to_string());
     // A request during a renewal waits: the next key may have been exposed together with the current one.
     if !was_renewing {
         annotations.remove(RENEW);
+    } else if lost.is_some() {
+        annotations.insert(RENEW.to_owned(), true.to_string());
     }
     Ok(secret)
 }

@@ -176,6 +176,18 @@ mod tests {
         assert!(after(Some(&started), 2, true) == started);
     }
 
+    /// This value is in Secrets: it never changes.
+    #[test]
+    fn the_stored_form_is_stable() {
+        let identity = r#"{"authority":"a","certificate":"c","key":"k","expiresSeconds":2}"#;
+        let golden = format!(
+            r#"{{"current":{identity},"next":{identity},"previousAuthority":"p","changedSeconds":1}}"#
+        );
+        let state: State = serde_json::from_str(&golden).expect("a state");
+        assert_eq!(state.files()["ca.crt"], "aap");
+        assert_eq!(serde_json::to_string(&state).expect("JSON"), golden);
+    }
+
     #[test]
     fn an_expired_certificate_is_replaced_at_once() {
         let first = after(None, 0, false);

@@ -1,2 +1,0 @@
-# says: internalTls.managed and internalTls.secretName are mutually exclusive
-internalTls: {managed: true, secretName: own}

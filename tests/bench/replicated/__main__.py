@@ -1,8 +1,8 @@
 """Three copies of every record beside one, and beside NATS JetStream and Kafka: `make bench-replicated`.
 
 All servers share one disk and the processors of this machine, with the load that asks them: this says what replication costs,
-and not what three machines give. Ours run as pods of a real cluster, signatures verified; the others as processes on loopback,
-without authentication.
+and not what three machines give. Ours run as pods of a real cluster, signatures verified, with TLS between pods; the others as
+processes on loopback, without authentication.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from bench.replicated import anabranch, kafka, nats
 from bench.replicated.work import Figure, table
 from e2e.installation import target_dir
 
-SUBJECTS = ("anabranch", "nats", "kafka")
+SUBJECTS = (*anabranch.SUBJECTS, "nats", "kafka")
 
 
 def main() -> int:
@@ -38,8 +38,8 @@ def main() -> int:
         for name, peer in (("nats", nats), ("kafka", kafka)):
             if name in wanted:
                 found[peer.TITLE] = peer.measure(cache, Path(scratch), chosen.seconds)
-        if "anabranch" in wanted:
-            ours, at_rest = anabranch.measure(chosen.seconds, chosen.idle_shards)
+        if titles := {title for name in wanted for title in anabranch.SUBJECTS.get(name, ())}:
+            ours, at_rest = anabranch.measure(titles, chosen.seconds, chosen.idle_shards)
             found = ours | found
             print(at_rest)
     print(table(found, anabranch.THREE_COPIES))

@@ -1,4 +1,4 @@
-"""Ours, on a real cluster of three nodes on this machine: one copy, three, and three that answer from memory.
+"""Ours, on a real cluster of three nodes on this machine: one copy, three, three from memory, and three without TLS.
 
 Every stream has four shards, AWS's limits lifted, signatures verified; the generator is on the host and speaks to the Service.
 """
@@ -25,11 +25,15 @@ UNLIMITED = {
     "readCallsPerSecond": "Unlimited",
 }
 THREE_COPIES = "Anabranch, three copies"
+WITHOUT_TLS = "Anabranch, three copies, no TLS between pods"
 STREAMS = {
     "Anabranch, one copy": {"replication": {"factor": 1}, "podTemplate": {"shardsPerPod": GROUPS}},
     THREE_COPIES: {"replication": {"factor": 3}},
     "Anabranch, three copies, from memory": {"replication": {"factor": 3}, "durability": "Memory"},
+    WITHOUT_TLS: {"replication": {"factor": 3}},
 }
+#: The streams that each word of `--only` selects.
+SUBJECTS = {"anabranch": set(STREAMS) - {WITHOUT_TLS}, "tls": {THREE_COPIES, WITHOUT_TLS}}
 WORK = {
     SATURATED: ("put-records",),
     PACED: ("put-records", "--rate", str(PACE)),
@@ -80,15 +84,17 @@ def idle(installation: Installation, shards: int, seconds: int) -> float:
     return (processor_seconds("idle") - before) / seconds
 
 
-def measure(seconds: int, idle_shards: int) -> tuple[dict[str, dict[str, Figure]], str]:
+def measure(titles: set[str], seconds: int, idle_shards: int) -> tuple[dict[str, dict[str, Figure]], str]:
     """Figures of each kind of stream, and a sentence on those at rest, if there are to be some."""
     cluster = Cluster.made()
-    found: dict[str, dict[str, Figure]] = {title: {} for title in STREAMS}
+    found: dict[str, dict[str, Figure]] = {title: {} for title in STREAMS if title in titles}
     try:
-        installation = install(cluster, "anabranch")
-        for number, (title, spec) in enumerate(STREAMS.items()):
-            name = f"bench-{number}"
-            installation.stream(name, GROUPS, shardLimits=UNLIMITED, **spec)
+        installations = dict.fromkeys(STREAMS, install(cluster, "anabranch"))
+        if WITHOUT_TLS in titles:
+            installations[WITHOUT_TLS] = install(cluster, "plain", "--set", "internalTls.managed=false")
+        for number, title in enumerate(found):
+            name, installation = f"bench-{number}", installations[title]
+            installation.stream(name, GROUPS, shardLimits=UNLIMITED, **STREAMS[title])
             for work, flags in WORK.items():
                 found[title][work] = load(installation, name, *flags, seconds=seconds)
                 print(f"bench: {title}, {work}: {found[title][work]}", file=sys.stderr)
@@ -96,7 +102,7 @@ def measure(seconds: int, idle_shards: int) -> tuple[dict[str, dict[str, Figure]
             installation.kubectl("delete", "datastream", name, "--wait=true", "--timeout=120s")
         at_rest = ""
         if idle_shards:
-            share = idle(installation, idle_shards, 60)
+            share = idle(installations[THREE_COPIES], idle_shards, 60)
             at_rest = f"{idle_shards} shards with three copies on three pods, at rest: {100 * share:.1f} % of a processor\n"
     finally:
         Cluster.end()

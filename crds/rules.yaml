@@ -60,6 +60,8 @@
 - {kind: DataStream, spec: {maxRecordSize: 1.5Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 2M}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 1536Ki}}
+- {kind: DataStream, spec: {maxRecordSize: 2097152}}
+- {kind: DataStream, spec: {maxRecordSize: 1024}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {shardLimits: {writeBytesPerSecond: fast}}, refused: "a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi"}
 - {kind: DataStream, spec: {shardLimits: {readCallsPerSecond: 0}}, refused: "a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi"}
 - {kind: DataStream, spec: {shardLimits: {readCallsPerSecond: "00"}}, refused: "a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi"}
@@ -67,9 +69,9 @@
 - {kind: DataStream, spec: {pool: shared}}
 - {kind: DataStream, spec: {pool: shared, podTemplate: {}}, refused: "pool and podTemplate are mutually exclusive: remove podTemplate to use a shared ShardPool, or remove pool to give the stream its own pods"}
 - {kind: DataStream, spec: {pool: Shared}, refused: "pool must be the name of a ShardPool: lowercase letters, digits, '-' and '.'"}
-- {kind: DataStream, old: {pool: a}, spec: {pool: b}, refused: "pool is immutable: create another DataStream in the other pool and move the producers to it"}
-- {kind: DataStream, old: {pool: a}, spec: {}, refused: "pool is immutable: create another DataStream in the other pool and move the producers to it"}
-- {kind: DataStream, old: {}, spec: {pool: b}, refused: "pool is immutable: create another DataStream in the other pool and move the producers to it"}
+- {kind: DataStream, old: {pool: a}, spec: {pool: b}}
+- {kind: DataStream, old: {pool: a}, spec: {}}
+- {kind: DataStream, old: {}, spec: {pool: b}}
 - {kind: DataStream, spec: {autoscaling: {minShards: 3, maxShards: 2}}, refused: autoscaling.minShards must not be greater than autoscaling.maxShards}
 - {kind: DataStream, spec: {autoscaling: {minShards: 0, maxShards: 2}}, refused: shards must be between 1 and 10000}
 - {kind: DataStream, spec: {autoscaling: {minShards: 1, maxShards: 10001}}, refused: shards must be between 1 and 10000}
@@ -84,8 +86,18 @@
 - {kind: DataStream, spec: {podTemplate: {storage: {size: "0"}}}, refused: "storage.size must be a quantity greater than 0: for example 20Gi"}
 - {kind: DataStream, spec: {podTemplate: {storage: {size: 1Mi}}}}
 - {kind: DataStream, spec: {podTemplate: {storage: {size: 1Gi}}}}
-- {kind: DataStream, spec: {podTemplate: {resources: {limits: {memory: lots}}}}, refused: "resources must be quantities: for example cpu 500m and memory 1Gi"}
-- {kind: DataStream, spec: {podTemplate: {resources: {requests: {cpu: some}}}}, refused: "resources must be quantities: for example cpu 500m and memory 1Gi"}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {memory: lots}}}}, refused: resources.limits.memory in body should match, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {requests: {cpu: some}}}}, refused: resources.requests.cpu in body should match, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {requests: {cpu: 0.5, memory: 1.5Gi}, limits: {cpu: 2, memory: "2e9"}}}}}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {cpu: ""}}}}, refused: must not validate the schema, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {cpu: true}}}}, refused: must not validate the schema, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {cpu: []}}}}, refused: must not validate the schema, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {cpu: {}}}}}, refused: must not validate the schema, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {cpu: [1]}}}}, refused: must have at most 0 items, by: schema}
+- {kind: DataStream, spec: {podTemplate: {resources: {limits: {cpu: {a: 1}}}}}, refused: must have at most 0 items, by: schema}
+- {kind: DataStream, spec: {podTemplate: {storage: {size: 10737418240}, volumes: [{name: a, emptyDir: {sizeLimit: 1000000}}]}}}
+- {kind: DataStream, spec: {podTemplate: {storage: {size: 0}}}, refused: "storage.size must be a quantity greater than 0: for example 20Gi"}
+- {kind: Pipe, spec: {stream: orders, to: {function: {image: a, resources: {requests: {cpu: 0.25}}}}}}
 - {kind: DataStream, spec: {podTemplate: {shardsPerPod: 0}}, refused: shardsPerPod must be between 1 and 1000}
 - {kind: DataStream, spec: {mode: Ondemand}, refused: 'supported values: "Provisioned", "OnDemand"', by: schema}
 - {kind: DataStream, spec: {shards: four}, refused: must be of type integer, by: schema}
@@ -105,8 +117,8 @@
 - {kind: ShardPool, old: {storage: {size: 10Gi}}, spec: {storage: {size: 20Gi}}}
 - {kind: ShardPool, old: {storage: {size: 10Gi}}, spec: {storage: {size: 5Gi}}}
 - {kind: ShardPool, old: {storage: {size: 20Gi}}, spec: {}}
-- {kind: ShardPool, old: {storage: {storageClassName: a}}, spec: {storage: {storageClassName: b}}, refused: "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream"}
-- {kind: ShardPool, old: {}, spec: {storage: {storageClassName: b}}, refused: "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream"}
+- {kind: ShardPool, old: {storage: {storageClassName: a}}, spec: {storage: {storageClassName: b}}}
+- {kind: ShardPool, old: {}, spec: {storage: {storageClassName: b}}}
 - kind: ShardPool
   spec:
     resources: {requests: {cpu: 1, memory: 1073741824}, limits: {cpu: 2}}
@@ -148,7 +160,7 @@
 - {kind: Shard, old: *spec, spec: {<<: *spec, uid: "00000000000000000000000000000000"}, refused: "this field of a Shard is immutable: to split or merge shards, create a Reshard"}
 - {kind: Shard, old: *spec, spec: {<<: *spec, hashKeyRange: {start: "0", end: "9"}}, refused: "this field of a Shard is immutable: to split or merge shards, create a Reshard"}
 - {kind: Shard, old: *spec, spec: {<<: *spec, parents: [shardId-000000000000]}, refused: "this field of a Shard is immutable: to split or merge shards, create a Reshard"}
-- {kind: Shard, old: *spec, spec: {<<: *spec, pool: other}, refused: "this field of a Shard is immutable: to split or merge shards, create a Reshard"}
+- {kind: Shard, old: *spec, spec: {<<: *spec, pool: other}}
 - kind: Shard
   old: *spec
   status: {phase: Closed, closedAt: "2026-01-31T13:00:00Z"}
@@ -273,7 +285,7 @@
 - {kind: Pipe, spec: {stream: orders, to: {function: {}}}, refused: "function.image is missing: in a cluster, the operator runs the function from its image"}
 - {kind: Pipe, spec: {stream: orders, to: {function: {image: a, timeout: 1h}}}, refused: "timeout must be between 100ms and 15m: for example 30s"}
 - {kind: Pipe, spec: {stream: orders, to: {function: {image: a, scale: {min: 2, max: 1}}}}, refused: "scale needs a min of at least 0, and a max of at least 1 and min, and at most 1000"}
-- {kind: Pipe, spec: {stream: orders, to: {function: {image: a, resources: {limits: {memory: much}}}}}, refused: "resources must be quantities: for example cpu 500m and memory 1Gi"}
+- {kind: Pipe, spec: {stream: orders, to: {function: {image: a, resources: {limits: {memory: much}}}}}, refused: resources.limits.memory in body should match, by: schema}
 - kind: Pipe
   spec:
     stream: orders

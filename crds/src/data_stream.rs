@@ -113,8 +113,6 @@ use crate::refusal;
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = Rule::new("!(has(self.pool) && has(self.podTemplate))").message(refusal::POOL_OR_POD_TEMPLATE),
-    validation = Rule::new("has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool)")
-        .message(refusal::POOL_IS_IMMUTABLE),
     validation = Rule::new(
         "has(self.streamName) == has(oldSelf.streamName) && (!has(self.streamName) || self.streamName == oldSelf.streamName)"
     )
@@ -158,11 +156,14 @@ pub struct DataStreamSpec {
     pub retention: String,
 
     /// Maximum size of a record's data, without its partition key: `1Mi` to `10Mi`.
-    #[serde(default = "DataStreamSpec::default_max_record_size")]
-    #[schemars(length(max = 16))]
+    #[serde(
+        default = "DataStreamSpec::default_max_record_size",
+        deserialize_with = "crate::quantity::text"
+    )]
+    #[schemars(schema_with = "crate::quantity::whole_schema")]
     #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(self).compareTo(quantity('1Mi')) >= 0 \
-         && quantity(self).compareTo(quantity('10Mi')) <= 0 && quantity(self).asInteger() % 1024 == 0"
+        "string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 \
+         && quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0"
     )
     .message(refusal::MAX_RECORD_SIZE))]
     pub max_record_size: String,
@@ -208,7 +209,8 @@ pub struct DataStreamSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<Autoscaling>,
 
-    /// Name of a shared `ShardPool`. Without it, the stream gets shard pods of its own, created from `podTemplate`. Immutable.
+    /// Name of a shared `ShardPool`. Without it, the stream gets shard pods of its own, created from `podTemplate`. A change
+    /// moves the records while producers and consumers keep running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     #[x_kube(validation = Rule::new("self.matches('^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$')").message(refusal::POOL))]

@@ -12,6 +12,8 @@ pub const PIPE: &str = "anabranch.dev/pipe";
 pub const CREDENTIALS: &str = "anabranch.dev/credentials";
 /// Label of the objects of internal streams, which replicate lease tables. The value is `"true"`.
 pub const INTERNAL: &str = "anabranch.dev/internal";
+/// Label of the gateways' Service while the release has TLS between pods.
+pub const INTERNAL_TLS: &str = "anabranch.dev/internal-tls";
 /// Annotation of a `DataStream`: the value `"true"` pauses autoscaling.
 pub const AUTOSCALING_PAUSED: &str = "anabranch.dev/autoscaling-paused";
 /// Annotation of a `ShardPool`: with the value `"true"`, the operator leaves its pods, volumes and placement as they are.
@@ -28,6 +30,17 @@ pub const FORCE_RECOVERY: &str = "anabranch.dev/force-recovery";
 pub const ACCEPT_DATA_LOSS: &str = "accept-data-loss";
 /// Annotation of a `ShardPool`: an `id` of `status.orphanedLogs`. The operator deletes those logs, and then the annotation.
 pub const DELETE_LOGS: &str = "anabranch.dev/delete-logs";
+/// Annotation of a `DataStream` whose volumes do not have the creation time of its child shards: sequence numbers of those
+/// shards, separated by commas. With [`ESTIMATE`] among them, the records of the other shards may get new numbers.
+pub const SEQUENCE_NUMBERS: &str = "anabranch.dev/sequence-numbers";
+/// A value of [`SEQUENCE_NUMBERS`].
+pub const ESTIMATE: &str = "estimate";
+/// Annotation of a shard pod's claim: the streams with logs on its volume, separated by commas. `*` if they are too many.
+pub const STREAMS: &str = "anabranch.dev/streams";
+/// Annotation of a shard pod's claim: the UID of the claim that [`STREAMS`] was written to. A restored claim has another one.
+pub const STREAMS_READ_FROM: &str = "anabranch.dev/streams-read-from";
+/// Annotation of a shard pod's claim: the storage class that replaces its volume. Empty for the default class.
+pub const REPLACE_VOLUME: &str = "anabranch.dev/replace-volume";
 /// Finalizer of a `DataStream`: keeps the object until `deletionPolicy` has been applied to its records.
 pub const FINALIZER: &str = "anabranch.dev/records";
 /// Value of `app.kubernetes.io/managed-by` on objects that the operator creates.

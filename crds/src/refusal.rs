@@ -27,9 +27,6 @@ pub const POOL_OR_POD_TEMPLATE: &str = "pool and podTemplate are mutually exclus
 /// `DataStream.spec.pool`.
 pub const POOL: &str =
     "pool must be the name of a ShardPool: lowercase letters, digits, '-' and '.'";
-/// `DataStream.spec.pool`, changed.
-pub const POOL_IS_IMMUTABLE: &str =
-    "pool is immutable: create another DataStream in the other pool and move the producers to it";
 /// `DataStream.spec.autoscaling.minShards` above `maxShards`.
 pub const AUTOSCALING_BOUNDS: &str =
     "autoscaling.minShards must not be greater than autoscaling.maxShards";
@@ -49,10 +46,6 @@ pub const RESOURCE_POLICY: &str =
 pub const ENCRYPTION_KEY: &str = "encryption.keyId must be the name of a key in the key file or Secret, with 1 to 2048 characters";
 /// `storage.size` of shard pods.
 pub const STORAGE_SIZE: &str = "storage.size must be a quantity greater than 0: for example 20Gi";
-/// `storage.storageClassName` of shard pods, changed.
-pub const STORAGE_CLASS_IS_IMMUTABLE: &str = "storage.storageClassName is immutable: for another class, create another ShardPool or DataStream";
-/// A quantity of `resources`.
-pub const RESOURCES: &str = "resources must be quantities: for example cpu 500m and memory 1Gi";
 /// `labels` of pods.
 pub const RESERVED_LABEL: &str = "the labels anabranch.dev/* and app.kubernetes.io/name, component and part-of are reserved: remove them";
 /// One of the `volumes` of pods.

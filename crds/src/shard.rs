@@ -140,9 +140,8 @@ pub struct ShardSpec {
     #[serde(default)]
     #[x_kube(validation = Rule::new("self >= oldSelf").message(refusal::EPOCH_GROWS))]
     pub epoch: u64,
-    /// The `ShardPool` that runs the shard. Immutable.
+    /// The `ShardPool` that runs the shard. Replicas on the pods of another pool move to this one.
     #[schemars(length(min = 1, max = 253))]
-    #[x_kube(validation = Rule::new("self == oldSelf").message(refusal::SHARD_IS_IMMUTABLE))]
     pub pool: String,
     /// The desired pods, one for each replica. After a change, replicas move one at a time.
     #[serde(default)]

@@ -392,8 +392,18 @@ spec:
                                       type: string
                                     sizeLimit:
                                       description: Maximum size, such as `1Gi`.
+                                      maxItems: 0
                                       maxLength: 32
-                                      type: string
+                                      maxProperties: 0
+                                      not:
+                                        enum:
+                                        - ''
+                                        - true
+                                        - false
+                                        - []
+                                        - {}
+                                      pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                                      x-kubernetes-preserve-unknown-fields: true
                                   type: object
                                 name:
                                   description: Name for `volumeMounts`.
@@ -453,24 +463,38 @@ spec:
                         properties:
                           limits:
                             additionalProperties:
+                              maxItems: 0
                               maxLength: 32
-                              x-kubernetes-int-or-string: true
+                              maxProperties: 0
+                              not:
+                                enum:
+                                - ''
+                                - true
+                                - false
+                                - []
+                                - {}
+                              pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-preserve-unknown-fields: true
                             description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                             maxProperties: 16
                             type: object
-                            x-kubernetes-validations:
-                            - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                              rule: self.all(name, isQuantity(string(self[name])))
                           requests:
                             additionalProperties:
+                              maxItems: 0
                               maxLength: 32
-                              x-kubernetes-int-or-string: true
-                            description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
+                              maxProperties: 0
+                              not:
+                                enum:
+                                - ''
+                                - true
+                                - false
+                                - []
+                                - {}
+                              pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-preserve-unknown-fields: true
+                            description: Reserved `cpu` and `memory`. Each is a number such as `0.5`, or a quantity such as `500m`.
                             maxProperties: 16
                             type: object
-                            x-kubernetes-validations:
-                            - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                              rule: self.all(name, isQuantity(string(self[name])))
                         type: object
                       scale:
                         default:
@@ -1048,8 +1072,18 @@ spec:
                                   type: string
                                 sizeLimit:
                                   description: Maximum size, such as `1Gi`.
+                                  maxItems: 0
                                   maxLength: 32
-                                  type: string
+                                  maxProperties: 0
+                                  not:
+                                    enum:
+                                    - ''
+                                    - true
+                                    - false
+                                    - []
+                                    - {}
+                                  pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                                  x-kubernetes-preserve-unknown-fields: true
                               type: object
                             name:
                               description: Name for `volumeMounts`.
@@ -1109,24 +1143,38 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
+                          maxItems: 0
                           maxLength: 32
-                          x-kubernetes-int-or-string: true
+                          maxProperties: 0
+                          not:
+                            enum:
+                            - ''
+                            - true
+                            - false
+                            - []
+                            - {}
+                          pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                          x-kubernetes-preserve-unknown-fields: true
                         description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                         maxProperties: 16
                         type: object
-                        x-kubernetes-validations:
-                        - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                          rule: self.all(name, isQuantity(string(self[name])))
                       requests:
                         additionalProperties:
+                          maxItems: 0
                           maxLength: 32
-                          x-kubernetes-int-or-string: true
-                        description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
+                          maxProperties: 0
+                          not:
+                            enum:
+                            - ''
+                            - true
+                            - false
+                            - []
+                            - {}
+                          pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: Reserved `cpu` and `memory`. Each is a number such as `0.5`, or a quantity such as `500m`.
                         maxProperties: 16
                         type: object
-                        x-kubernetes-validations:
-                        - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                          rule: self.all(name, isQuantity(string(self[name])))
                     type: object
                   scale:
                     default:
@@ -1221,7 +1269,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled` or `RecoveryNeeded`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded` or `SharedZone`.
                       maxLength: 316
                       minLength: 1
                       type: string

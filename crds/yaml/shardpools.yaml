@@ -118,6 +118,9 @@ spec:
                 description: Labels that a node must have to run the pods.
                 maxProperties: 64
                 type: object
+              onePodPerNode:
+                description: Run at most one pod of the pool on each node. A pod stays pending if no node is free.
+                type: boolean
               priorityClassName:
                 description: Priority class of the pods.
                 maxLength: 253
@@ -146,24 +149,38 @@ spec:
                 properties:
                   limits:
                     additionalProperties:
+                      maxItems: 0
                       maxLength: 32
-                      x-kubernetes-int-or-string: true
+                      maxProperties: 0
+                      not:
+                        enum:
+                        - ''
+                        - true
+                        - false
+                        - []
+                        - {}
+                      pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                      x-kubernetes-preserve-unknown-fields: true
                     description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                     maxProperties: 16
                     type: object
-                    x-kubernetes-validations:
-                    - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                      rule: self.all(name, isQuantity(string(self[name])))
                   requests:
                     additionalProperties:
+                      maxItems: 0
                       maxLength: 32
-                      x-kubernetes-int-or-string: true
-                    description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
+                      maxProperties: 0
+                      not:
+                        enum:
+                        - ''
+                        - true
+                        - false
+                        - []
+                        - {}
+                      pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Reserved `cpu` and `memory`. Each is a number such as `0.5`, or a quantity such as `500m`.
                     maxProperties: 16
                     type: object
-                    x-kubernetes-validations:
-                    - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                      rule: self.all(name, isQuantity(string(self[name])))
                 type: object
               serviceAccountName:
                 description: '`ServiceAccount` of the pods. That of shard pods needs the Role of the chart''s account for shard pods, which is the default.'
@@ -192,18 +209,17 @@ spec:
                       Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. A larger
                       size expands the volumes, if the storage class allows it. A smaller size applies only to new volumes.
                     maxLength: 32
-                    type: string
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'storage.size must be a quantity greater than 0: for example 20Gi'
-                      rule: isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0
+                      rule: isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('0')) > 0
                   storageClassName:
-                    description: Storage class of the volume. Defaults to the cluster's default class. Immutable.
+                    description: |-
+                      Storage class of the volume. Defaults to the cluster's default class. A change replaces the volumes one at a
+                      time, while producers and consumers keep running.
                     maxLength: 253
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: 'storage.storageClassName is immutable: for another class, create another ShardPool or DataStream'
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tolerations:
                 description: Taints that the pods tolerate.
                 items:
@@ -243,7 +259,8 @@ spec:
                 default: Preferred
                 description: |-
                   How pods are spread over zones and nodes, so that the loss of one does not take a majority of replicas. `Preferred`: as
-                  evenly as possible. `Required`: one pod per node; a pod stays pending if no node is free. `Disabled`: no constraint.
+                  evenly as possible. `Required`: no node has two pods more than another, or a pod stays pending. `Disabled`: no
+                  constraint.
                 enum:
                 - Preferred
                 - Required
@@ -304,8 +321,18 @@ spec:
                           type: string
                         sizeLimit:
                           description: Maximum size, such as `1Gi`.
+                          maxItems: 0
                           maxLength: 32
-                          type: string
+                          maxProperties: 0
+                          not:
+                            enum:
+                            - ''
+                            - true
+                            - false
+                            - []
+                            - {}
+                          pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                          x-kubernetes-preserve-unknown-fields: true
                       type: object
                     name:
                       description: Name for `volumeMounts`.
@@ -394,7 +421,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled` or `RecoveryNeeded`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded` or `SharedZone`.
                       maxLength: 316
                       minLength: 1
                       type: string

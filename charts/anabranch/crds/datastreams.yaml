@@ -373,11 +373,11 @@ spec:
               maxRecordSize:
                 default: 1Mi
                 description: 'Maximum size of a record''s data, without its partition key: `1Mi` to `10Mi`.'
-                maxLength: 16
-                type: string
+                maxLength: 32
+                x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
                 - message: 'maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi'
-                  rule: self.matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(self).compareTo(quantity('1Mi')) >= 0 && quantity(self).compareTo(quantity('10Mi')) <= 0 && quantity(self).asInteger() % 1024 == 0
+                  rule: string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 && quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0
               mode:
                 default: Provisioned
                 description: 'Capacity mode. `Provisioned`: you set the number of shards. `OnDemand`: the number of shards follows the traffic.'
@@ -429,6 +429,9 @@ spec:
                     description: Labels that a node must have to run the pods.
                     maxProperties: 64
                     type: object
+                  onePodPerNode:
+                    description: Run at most one pod of the pool on each node. A pod stays pending if no node is free.
+                    type: boolean
                   priorityClassName:
                     description: Priority class of the pods.
                     maxLength: 253
@@ -447,24 +450,38 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
+                          maxItems: 0
                           maxLength: 32
-                          x-kubernetes-int-or-string: true
+                          maxProperties: 0
+                          not:
+                            enum:
+                            - ''
+                            - true
+                            - false
+                            - []
+                            - {}
+                          pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                          x-kubernetes-preserve-unknown-fields: true
                         description: Maximum `cpu` and `memory`, and devices such as `nvidia.com/gpu`.
                         maxProperties: 16
                         type: object
-                        x-kubernetes-validations:
-                        - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                          rule: self.all(name, isQuantity(string(self[name])))
                       requests:
                         additionalProperties:
+                          maxItems: 0
                           maxLength: 32
-                          x-kubernetes-int-or-string: true
-                        description: Reserved `cpu` and `memory`. Each is a whole number or a quantity such as `500m`.
+                          maxProperties: 0
+                          not:
+                            enum:
+                            - ''
+                            - true
+                            - false
+                            - []
+                            - {}
+                          pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: Reserved `cpu` and `memory`. Each is a number such as `0.5`, or a quantity such as `500m`.
                         maxProperties: 16
                         type: object
-                        x-kubernetes-validations:
-                        - message: 'resources must be quantities: for example cpu 500m and memory 1Gi'
-                          rule: self.all(name, isQuantity(string(self[name])))
                     type: object
                   serviceAccountName:
                     description: '`ServiceAccount` of the pods. That of shard pods needs the Role of the chart''s account for shard pods, which is the default.'
@@ -493,18 +510,17 @@ spec:
                           Size of the volume, such as `20Gi`. Use at least `1Gi`: a smaller volume has no room for the disk reserve. A larger
                           size expands the volumes, if the storage class allows it. A smaller size applies only to new volumes.
                         maxLength: 32
-                        type: string
+                        x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'storage.size must be a quantity greater than 0: for example 20Gi'
-                          rule: isQuantity(self) && quantity(self).compareTo(quantity('0')) > 0
+                          rule: isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('0')) > 0
                       storageClassName:
-                        description: Storage class of the volume. Defaults to the cluster's default class. Immutable.
+                        description: |-
+                          Storage class of the volume. Defaults to the cluster's default class. A change replaces the volumes one at a
+                          time, while producers and consumers keep running.
                         maxLength: 253
                         type: string
                     type: object
-                    x-kubernetes-validations:
-                    - message: 'storage.storageClassName is immutable: for another class, create another ShardPool or DataStream'
-                      rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
                   tolerations:
                     description: Taints that the pods tolerate.
                     items:
@@ -544,7 +560,8 @@ spec:
                     default: Preferred
                     description: |-
                       How pods are spread over zones and nodes, so that the loss of one does not take a majority of replicas. `Preferred`: as
-                      evenly as possible. `Required`: one pod per node; a pod stays pending if no node is free. `Disabled`: no constraint.
+                      evenly as possible. `Required`: no node has two pods more than another, or a pod stays pending. `Disabled`: no
+                      constraint.
                     enum:
                     - Preferred
                     - Required
@@ -605,8 +622,18 @@ spec:
                               type: string
                             sizeLimit:
                               description: Maximum size, such as `1Gi`.
+                              maxItems: 0
                               maxLength: 32
-                              type: string
+                              maxProperties: 0
+                              not:
+                                enum:
+                                - ''
+                                - true
+                                - false
+                                - []
+                                - {}
+                              pattern: ^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-preserve-unknown-fields: true
                           type: object
                         name:
                           description: Name for `volumeMounts`.
@@ -655,7 +682,9 @@ spec:
                 - message: 'mountPath must be below /mnt/ in shard pods: for example /mnt/ca'
                   rule: '!has(self.volumeMounts) || self.volumeMounts.all(mount, mount.mountPath.startsWith(''/mnt/'') && !mount.mountPath.contains(''..''))'
               pool:
-                description: Name of a shared `ShardPool`. Without it, the stream gets shard pods of its own, created from `podTemplate`. Immutable.
+                description: |-
+                  Name of a shared `ShardPool`. Without it, the stream gets shard pods of its own, created from `podTemplate`. A change
+                  moves the records while producers and consumers keep running.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
@@ -809,8 +838,6 @@ spec:
             x-kubernetes-validations:
             - message: 'pool and podTemplate are mutually exclusive: remove podTemplate to use a shared ShardPool, or remove pool to give the stream its own pods'
               rule: '!(has(self.pool) && has(self.podTemplate))'
-            - message: 'pool is immutable: create another DataStream in the other pool and move the producers to it'
-              rule: has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool)
             - message: 'streamName is immutable: create another DataStream and move the producers to it'
               rule: has(self.streamName) == has(oldSelf.streamName) && (!has(self.streamName) || self.streamName == oldSelf.streamName)
             - message: 'shards must be between autoscaling.minShards and autoscaling.maxShards: change it, or remove it'
@@ -957,7 +984,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled` or `RecoveryNeeded`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded` or `SharedZone`.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -1027,7 +1054,7 @@ spec:
                 - Deleting
                 type: string
               pool:
-                description: The `ShardPool` whose pods hold the shards.
+                description: The `ShardPool` whose pods hold the shards. After a change of `spec.pool`, it changes when all replicas have moved.
                 type: string
               recentUses:
                 default: {}

@@ -127,13 +127,10 @@ spec:
                 - message: 'this field of a Shard is immutable: to split or merge shards, create a Reshard'
                   rule: self == oldSelf
               pool:
-                description: The `ShardPool` that runs the shard. Immutable.
+                description: The `ShardPool` that runs the shard. Replicas on the pods of another pool move to this one.
                 maxLength: 253
                 minLength: 1
                 type: string
-                x-kubernetes-validations:
-                - message: 'this field of a Shard is immutable: to split or merge shards, create a Reshard'
-                  rule: self == oldSelf
               replicas:
                 default: []
                 description: The desired pods, one for each replica. After a change, replicas move one at a time.
@@ -241,7 +238,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled` or `RecoveryNeeded`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded` or `SharedZone`.
                       maxLength: 316
                       minLength: 1
                       type: string

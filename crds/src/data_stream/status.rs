@@ -49,7 +49,7 @@ pub struct DataStreamStatus {
     /// Number of registered enhanced fan-out consumers.
     #[serde(default)]
     pub consumers: u32,
-    /// The `ShardPool` whose pods hold the shards.
+    /// The `ShardPool` whose pods hold the shards. After a change of `spec.pool`, it changes when all replicas have moved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
     /// Index of the next new shard. It only increases, so no shard ID is used twice.

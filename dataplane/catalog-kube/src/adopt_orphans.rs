@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::data_stream::{DataStreamStatus, StreamPhase};
+use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{DataStream, Shard as ShardObject, Time, labels};
 use anabranch_domain::catalog::{
     Account, Reshard, ReshardKind, ReshardStatus, RunningOperation, Shard, Snapshot, Stream,
@@ -31,7 +32,6 @@ pub struct RetainedShard {
     /// Name of the deleted `DataStream` object.
     pub object: String,
     pub stream: StreamName,
-    pub pool: String,
     pub shard: Shard,
 }
 
@@ -39,6 +39,8 @@ pub struct RetainedShard {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PoolShard {
     pub stream: String,
+    /// Its replicas move to this pool if they are in another one.
+    pub pool: String,
     /// Includes the assigned replicas.
     pub shard: Shard,
     /// Voters according to the shard status.
@@ -84,7 +86,6 @@ impl KubernetesCatalog {
                 stream: shard.spec.stream_name.parse().map_err(|_| {
                     unreadable(format!("Shard {}: invalid streamName", shard.name_any()))
                 })?,
-                pool: shard.spec.pool.clone(),
                 shard: projection::stored_shard(shard).map_err(|it| unreadable(it.to_string()))?,
             })
         });
@@ -120,19 +121,20 @@ impl KubernetesCatalog {
         Ok(())
     }
 
-    /// All shards of a pool, including those of deleted streams.
+    /// All shards of a pool, including those of deleted streams, and those that move away and still have a replica in it.
     pub fn shards_in_pool(&self, pool: &str) -> Vec<PoolShard> {
-        let view = self.shared.view();
-        let members = view
-            .objects
-            .shards
-            .values()
-            .filter(|it| it.spec.pool == pool);
+        let (view, set) = (self.shared.view(), set_name(pool));
+        let is_of_pool = |pod: &String| pod.rsplit_once('-').is_some_and(|(of, _)| of == set);
+        let members = view.objects.shards.values().filter(|it| {
+            let voters = it.status.iter().flat_map(|status| &status.voters);
+            it.spec.pool == pool || it.spec.replicas.iter().chain(voters).any(is_of_pool)
+        });
         let read = members.filter_map(|it| {
             let status = it.status.as_ref();
             let voters = status.map_or(&[][..], |status| &status.voters);
             Some(PoolShard {
                 stream: it.spec.stream_name.clone(),
+                pool: it.spec.pool.clone(),
                 shard: projection::shard(it).ok()?,
                 voters: voters.iter().filter_map(|pod| pod.parse().ok()).collect(),
                 leader: status.and_then(|status| status.leader.as_ref()?.parse().ok()),

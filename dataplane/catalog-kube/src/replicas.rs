@@ -13,6 +13,9 @@ use crate::client::Planned;
 use crate::writes::{Verb, Write};
 use crate::{KubernetesCatalog, writes};
 
+/// For each call, so that a large stream does not delay the reconcile of the others.
+const POOL_CHANGES_MAX: usize = 100;
+
 impl KubernetesCatalog {
     /// Writes the voters of a shard to its status, if they have changed. `leader` is written only to a status that
     /// [`Self::report_health`] has not written yet.
@@ -111,6 +114,29 @@ impl KubernetesCatalog {
             is_unchanged.then(|| Verb::Patch(json!({ "spec": { "replicas": pods } })))
         })
         .await
+    }
+
+    /// Gives the shards of a stream to `pool`, unless their current pool `is_paused`. That pool then moves the replicas.
+    pub async fn assign_pool(
+        &self,
+        stream: &StreamName,
+        pool: &str,
+        is_paused: impl Fn(&str) -> bool,
+    ) -> Result<(), CatalogError> {
+        let elsewhere: Vec<ShardId> = {
+            let view = self.shared.view();
+            let Some(object) = view.object_of_stream(stream) else {
+                return Ok(());
+            };
+            let specs = view.objects.shards_of(&object).map(|it| &it.spec);
+            let specs = specs.filter(|it| it.pool != pool && !is_paused(&it.pool));
+            specs.filter_map(|it| it.shard_id.parse().ok()).collect()
+        };
+        for shard in elsewhere.into_iter().take(POOL_CHANGES_MAX) {
+            let change = |_: &_| Some(Verb::Patch(json!({ "spec": { "pool": pool } })));
+            self.write_shard(stream, shard, change).await?;
+        }
+        Ok(())
     }
 
     /// Makes the write that `change` returns for the current version of a shard's object, if it exists.

@@ -1,6 +1,6 @@
 //! Implements [`ShardLogs`] for shards on shard pods, for reshards and for the operator. Commands are idempotent.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use anabranch_domain::reshard::ShardFacts;
@@ -28,6 +28,8 @@ pub struct Disk {
     pub node: u64,
     /// Shards in the disk's manifest.
     pub shards: HashSet<ShardUid>,
+    /// Names of the streams of those shards.
+    pub streams: BTreeSet<String>,
     /// True if free space is below the reserve. The pod then refuses records.
     pub is_storage_low: bool,
     /// Size of the pod's store.
@@ -270,6 +272,7 @@ impl RemoteShards {
         Ok(Disk {
             node: messages::node_of(&response.disk_uid).ok_or("the pod reported no disk")?,
             shards: shards.map_while(Result::ok).collect(),
+            streams: response.shards.into_iter().map(|it| it.stream).collect(),
             is_storage_low: response.is_storage_low,
             used_bytes: response.disk_used_bytes,
             free_bytes: response.disk_free_bytes,

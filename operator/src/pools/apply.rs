@@ -44,7 +44,7 @@ pub(super) async fn delete_without_pods(
     sets.delete(&set.name_any(), &params).await?;
     info!(
         set = set.name_any(),
-        "recreating StatefulSet for another volume size"
+        "recreating StatefulSet for another volume size or class"
     );
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Node, zone and health of a pool's pods, as placement needs them. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anabranch_domain::PodName;
@@ -8,8 +8,8 @@ use anabranch_shard_api::Disk;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
-use super::claims::has_volume;
-use super::placement::{Candidate, PodHealth, Volume};
+use super::claims::{has_volume, listed_streams};
+use super::placement::{Candidate, PlacedShard, PodHealth, PodRole, ShardStage, Volume};
 use crate::resources::set_name;
 
 /// Since 1.35, Kubernetes copies this label from a node to its pods.
@@ -117,7 +117,13 @@ impl PodHealthTracker {
                 node: pod.and_then(|pod| pod.spec.as_ref()?.node_name.clone()),
                 zone: pod.and_then(|pod| pod.labels().get(ZONE).cloned()),
                 may_have_logs: match health {
-                    PodHealth::Up => disk.is_some_and(|disk| !disk.shards.is_empty()),
+                    // Once the pod is gone, nothing would correct the list on its claim.
+                    PodHealth::Up => {
+                        let listed = observed.claim(&name).filter(|it| has_volume(it));
+                        let listed = listed.and_then(listed_streams);
+                        disk.is_some_and(|disk| !disk.shards.is_empty())
+                            || listed.is_some_and(|streams| !streams.is_empty())
+                    }
                     // The disk cannot be read. If no replica is assigned to the pod, its log is not needed.
                     PodHealth::Lost => false,
                     PodHealth::Unreachable => observed.had_volume(&name),
@@ -133,6 +139,7 @@ impl PodHealthTracker {
                 }),
                 pod: name,
                 health,
+                role: PodRole::Stays,
             }
         });
         (candidates.collect(), lost)
@@ -169,6 +176,30 @@ impl PodHealthTracker {
             .retain(|pod, _| !sets.iter().any(|set| set == pod.stateful_set()));
         removed
     }
+}
+
+/// The pods of other pools that have replicas of `shards`. `known` are the candidates of all pools.
+pub(super) fn foreign_candidates<'a>(
+    set: &str,
+    shards: &[PlacedShard],
+    known: &(impl Iterator<Item = &'a Candidate> + Clone),
+) -> Vec<Candidate> {
+    let moving = shards.iter().filter(|it| it.stage != ShardStage::Retained);
+    let pods = moving.flat_map(|it| it.replicas.iter().chain(&it.voters));
+    let pods: BTreeSet<_> = pods.filter(|pod| pod.stateful_set() != set).collect();
+    let foreign = pods.into_iter().map(|pod| {
+        let found = known.clone().find(|it| it.pod == *pod);
+        Candidate {
+            pod: pod.clone(),
+            node: found.and_then(|it| it.node.clone()),
+            zone: found.and_then(|it| it.zone.clone()),
+            health: found.map_or(PodHealth::Unreachable, |it| it.health),
+            may_have_logs: true,
+            volume: None,
+            role: PodRole::Foreign,
+        }
+    });
+    foreign.collect()
 }
 
 #[cfg(test)]

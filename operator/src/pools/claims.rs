@@ -1,19 +1,118 @@
-//! Which pod a `PersistentVolumeClaim` belongs to. Pure.
+//! Which pod a `PersistentVolumeClaim` belongs to, and what is known about its volume without that pod. Pure.
 //!
-//! Only the name counts, as for the `StatefulSet`: a claim that was restored by hand may have no labels.
+//! Only the name ties it to a pod, as for the `StatefulSet`: a claim that was restored by hand may have no labels.
 
+use std::collections::BTreeSet;
+
+use anabranch_crds::labels;
 use anabranch_domain::PodName;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
 
-/// The pod of the `StatefulSet` `set` that mounts the claim, whether that pod exists or not.
-pub fn pod_of_claim(claim: &PersistentVolumeClaim, set: &str) -> Option<PodName> {
+/// Kubernetes sets it if it has chosen or provisioned the volume. A claim that names its volume lacks it.
+const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+/// All annotations of an object may have 256 KiB.
+const STREAMS_BYTES_MAX: usize = 128 * 1024;
+/// Stands for a list that is too long.
+const ANY_STREAM: &str = "*";
+
+/// The shard pod that mounts the claim, whether that pod and its pool exist or not.
+pub fn shard_pod_of(claim: &PersistentVolumeClaim) -> Option<PodName> {
     let name = claim.metadata.name.as_deref()?;
     let pod: PodName = name.strip_prefix("data-")?.parse().ok()?;
-    (pod.stateful_set() == set).then_some(pod)
+    pod.stateful_set().ends_with("-shards").then_some(pod)
 }
 
-/// Whether the claim names a volume, which may have logs.
+/// The same, if it is a pod of the `StatefulSet` `set`.
+pub fn pod_of_claim(claim: &PersistentVolumeClaim, set: &str) -> Option<PodName> {
+    shard_pod_of(claim).filter(|pod| pod.stateful_set() == set)
+}
+
+/// Whether the claim may lead to logs. The volume of a restored snapshot may be created only for its first pod.
 pub fn has_volume(claim: &PersistentVolumeClaim) -> bool {
     let volume = claim.spec.as_ref().and_then(|it| it.volume_name.as_ref());
-    volume.is_some_and(|name| !name.is_empty()) && claim.metadata.deletion_timestamp.is_none()
+    (volume.is_some_and(|name| !name.is_empty()) || is_copy(claim))
+        && claim.metadata.deletion_timestamp.is_none()
+}
+
+fn is_copy(claim: &PersistentVolumeClaim) -> bool {
+    let has_source = claim.spec.as_ref().is_some_and(|it| {
+        it.data_source.is_some() || it.data_source_ref.is_some() || it.selector.is_some()
+    });
+    has_source || (listed_streams(claim).is_some() && !is_read(claim))
+}
+
+/// Whether the list of streams is from this claim, and not from one in a backup.
+fn is_read(claim: &PersistentVolumeClaim) -> bool {
+    let read_from = claim.annotations().get(labels::STREAMS_READ_FROM);
+    read_from.is_some() && read_from == claim.metadata.uid.as_ref()
+}
+
+/// Whether the claim brings a volume from elsewhere that no pod has reported yet.
+pub fn is_unread_restore(claim: &PersistentVolumeClaim) -> bool {
+    let is_provisioned = claim.annotations().contains_key(BOUND_BY_CONTROLLER) && !is_copy(claim);
+    has_volume(claim) && !is_read(claim) && !is_provisioned
+}
+
+/// `None` if no pod has reported the volume.
+pub fn listed_streams(claim: &PersistentVolumeClaim) -> Option<&str> {
+    claim.annotations().get(labels::STREAMS).map(String::as_str)
+}
+
+/// Whether the volume had logs of `stream` when its pod last answered.
+pub fn lists_stream(claim: &PersistentVolumeClaim, stream: &str) -> bool {
+    listed_streams(claim)
+        .is_some_and(|all| all == ANY_STREAM || all.split(',').any(|it| it == stream))
+}
+
+/// The merge patch that makes the claim list `streams`. `None` if it does.
+pub(super) fn streams_patch(
+    claim: &PersistentVolumeClaim,
+    streams: &BTreeSet<String>,
+) -> Option<Value> {
+    let names: Vec<_> = streams.iter().map(String::as_str).collect();
+    let mut text = names.join(",");
+    if text.len() > STREAMS_BYTES_MAX {
+        ANY_STREAM.clone_into(&mut text);
+    }
+    let uid = &claim.metadata.uid;
+    (!is_read(claim) || listed_streams(claim) != Some(&text)).then(|| {
+        let annotations = json!({ labels::STREAMS: text, labels::STREAMS_READ_FROM: uid });
+        json!({ "metadata": { "uid": uid, "annotations": annotations } })
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod fixture {
+    use super::*;
+
+    /// A bound claim of the class `slow`, as a `StatefulSet` has created it.
+    pub(crate) fn provisioned(pod: &str) -> PersistentVolumeClaim {
+        let annotations = json!({ BOUND_BY_CONTROLLER: "yes" });
+        serde_json::from_value(json!({
+            "metadata": { "name": format!("data-{pod}"), "uid": pod, "annotations": annotations },
+            "spec": { "volumeName": pod, "storageClassName": "slow", "resources": { "requests": { "storage": "2Gi" } } },
+        }))
+        .expect("a claim")
+    }
+
+    pub(crate) fn made_by_hand(pod: &str) -> PersistentVolumeClaim {
+        let mut claim = provisioned(pod);
+        claim.annotations_mut().clear();
+        claim
+    }
+
+    /// After its pod has reported `streams`.
+    pub(crate) fn with_streams(pod: &str, streams: &[impl ToString]) -> PersistentVolumeClaim {
+        let mut claim = provisioned(pod);
+        let streams = streams.iter().map(ToString::to_string).collect();
+        let patch = streams_patch(&claim, &streams).expect("a change");
+        let added = serde_json::from_value(patch["metadata"]["annotations"].clone());
+        claim
+            .annotations_mut()
+            .append(&mut added.expect("annotations"));
+        assert_eq!(streams_patch(&claim, &streams), None);
+        claim
+    }
 }

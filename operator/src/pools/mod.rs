@@ -1,8 +1,9 @@
-//! Controller for `ShardPool`: sizes the pool for its shards, assigns shards to pods, expands volumes, and
+//! Controller for `ShardPool`: sizes the pool for its shards, assigns shards to pods, expands and replaces volumes, and
 //! restarts pods for a new template.
 
 mod apply;
 mod candidates;
+mod claim_writes;
 mod claims;
 mod free_capacity;
 mod metrics;
@@ -11,11 +12,19 @@ mod occupancy;
 pub mod placement;
 mod plan;
 mod reconcile;
+mod replacement;
 mod rollout;
 mod status;
 mod volumes;
 
-pub use claims::{has_volume, pod_of_claim};
+#[cfg(test)]
+mod relocation_test;
+
+#[cfg(test)]
+pub(crate) use claims::fixture as claim_fixture;
+pub use claims::{
+    has_volume, is_unread_restore, listed_streams, lists_stream, pod_of_claim, shard_pod_of,
+};
 pub use free_capacity::FreeCapacity;
 pub use metrics::PoolMetrics;
 pub use reconcile::{Conditions, PoolController, PoolTimeouts, reconcile};

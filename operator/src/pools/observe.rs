@@ -1,6 +1,6 @@
 //! Reads pools, their `StatefulSet`s, pods, volumes and shards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{KubernetesCatalog, PoolShard};
@@ -19,7 +19,7 @@ use super::claims::pod_of_claim;
 use super::occupancy::{StreamOccupancy, occupancy};
 use super::placement::{Occupancy, PlacedShard, ShardStage};
 use crate::resources::set_name;
-use crate::streams::PlacementSpec;
+use crate::streams::{HELM_RELEASE, PlacementSpec};
 
 #[derive(Debug, Clone)]
 pub(super) struct ObservedPool {
@@ -29,10 +29,23 @@ pub(super) struct ObservedPool {
     pub(super) claims: Vec<PersistentVolumeClaim>,
     /// Includes terminating pods.
     pub(super) pods: Vec<Pod>,
+    /// Includes those that move to another pool, while they have a replica here.
     pub(super) shards: Vec<PlacedShard>,
     /// Replicas of the open shards that running reshards will still create.
     pub(super) planned_replicas: u32,
+    /// Streams that name the pool, or still have replicas in it.
     pub(super) streams: u32,
+    /// Whether a stream names the pool.
+    pub(super) is_named: bool,
+    /// Whether it was created for a stream that names another pool now.
+    pub(super) has_owner_left: bool,
+}
+
+impl ObservedPool {
+    /// Whether the pool is deleted as soon as it is empty.
+    pub(super) fn is_retiring(&self) -> bool {
+        self.has_owner_left && !self.is_named
+    }
 }
 
 /// Reads all pools of the namespace. `load` returns the bytes per second written to a shard.
@@ -50,6 +63,22 @@ pub(super) async fn observe(
     let sets = sets.list(&of_shard_pods).await?;
     let claims = claims.list(&ListParams::default()).await?;
     let pods = pods.list(&of_shard_pods).await?;
+    let serving = catalog.snapshot();
+    let streams = placements
+        .iter()
+        .map(|(name, PlacementSpec { pool, factor })| {
+            let stream = serving.stream(name).map(|it| (&**it, occupancy(it)));
+            let factor = *factor;
+            (
+                name,
+                PoolStream {
+                    pool,
+                    factor,
+                    stream,
+                },
+            )
+        });
+    let streams: BTreeMap<_, _> = streams.collect();
     let observed = all.items.into_iter().filter_map(|guarded| {
         let name = guarded.name_any();
         let pool = match guarded.0 {
@@ -63,20 +92,20 @@ pub(super) async fn observe(
         let set = sets.items.iter().find(|set| set.name_any() == set_name);
         // Includes retained shards of deleted streams. Their pods must stay, so that a new stream can adopt the
         // records.
-        let shards = catalog.shards_in_pool(&name).into_iter();
-        let serving = catalog.snapshot();
-        let of_pool = placements.iter().filter(|(_, it)| it.pool == name);
-        let of_pool = of_pool.map(|(stream_name, placement)| {
-            let stream = serving.stream(stream_name).map(|it| (&**it, occupancy(it)));
-            let factor = placement.factor;
-            (stream_name, PoolStream { factor, stream })
+        let shards = catalog.shards_in_pool(&name);
+        let present: BTreeSet<_> = shards.iter().map(|it| &it.stream).collect();
+        let users = streams.iter().filter(|(stream, it)| {
+            *it.pool == name || (it.stream.is_some() && present.contains(*stream))
         });
-        let streams: BTreeMap<_, _> = of_pool.collect();
-        let shards = shards.filter_map(|it| {
+        let users = u32::try_from(users.count()).unwrap_or(u32::MAX);
+        let shards = shards.into_iter().filter_map(|it| {
             let (stream, load) = (streams.get(&it.stream), load(it.shard.uid));
-            placed_shard(it, stream, load)
+            let is_own = it.pool == name;
+            let placed = placed_shard(it, stream, load)?;
+            Some(if is_own { placed } else { departing(placed) })
         });
-        let planned = streams.values().map(PoolStream::planned_replicas);
+        let of_pool = streams.values().filter(|it| *it.pool == name);
+        let planned = of_pool.clone().map(PoolStream::planned_replicas);
         let is_claim_of_pool =
             |claim: &&PersistentVolumeClaim| pod_of_claim(claim, &set_name).is_some();
         let is_pod_of_pool = |pod: &&Pod| pod.labels().get(POOL) == Some(&name);
@@ -91,15 +120,47 @@ pub(super) async fn observe(
             pods: pods.items.iter().filter(is_pod_of_pool).cloned().collect(),
             shards: shards.collect(),
             planned_replicas: planned.fold(0, u32::saturating_add),
-            streams: u32::try_from(streams.len()).unwrap_or(u32::MAX),
+            streams: users,
+            is_named: of_pool.count() > 0,
+            has_owner_left: has_owner_left(&pool, catalog, placements),
             pool,
         })
     });
     Ok(observed.collect())
 }
 
-/// A `DataStream` of the pool.
+/// By `placements`, as `is_named` is: the object may have changed since.
+fn has_owner_left(
+    pool: &ShardPool,
+    catalog: &KubernetesCatalog,
+    placements: &BTreeMap<String, PlacementSpec>,
+) -> bool {
+    let (name, owners) = (pool.name_any(), pool.owner_references());
+    let stream = (!owners.is_empty() && !pool.annotations().contains_key(HELM_RELEASE))
+        .then(|| catalog.object(&name));
+    stream.flatten().is_some_and(|stream| {
+        let uid = stream.metadata.uid.as_ref();
+        let placement = placements.get(stream.spec.stream_name.as_ref().unwrap_or(&name));
+        owners.iter().any(|it| Some(&it.uid) == uid)
+            && stream.spec.pool.is_some_and(|named| named != name)
+            && placement.is_some_and(|it| it.pool != name)
+    })
+}
+
+/// The shard as the pool that it leaves sees it.
+fn departing(shard: PlacedShard) -> PlacedShard {
+    let assigned = u32::try_from(shard.replicas.len()).unwrap_or(u32::MAX);
+    PlacedShard {
+        stage: ShardStage::Retained,
+        // The other pool adds the replicas of a raised factor.
+        factor: shard.factor.min(assigned),
+        ..shard
+    }
+}
+
+/// A `DataStream`.
 struct PoolStream<'a> {
+    pool: &'a String,
     factor: u32,
     /// `None` until the stream is in the catalog.
     stream: Option<(&'a Stream, StreamOccupancy)>,

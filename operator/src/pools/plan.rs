@@ -4,9 +4,13 @@ use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::{PodName, ShardUid};
 use kube::ResourceExt as _;
 
-use super::claims::{has_volume, pod_of_claim};
+use super::claims::{has_volume, is_unread_restore, pod_of_claim};
 use super::observe::ObservedPool;
-use super::placement::{self, Candidate, MoveCause, PodHealth, Pool, PoolLimits, Sizing};
+use super::placement::{
+    self, Candidate, MoveCause, PlacedShard, PodHealth, PodRole, Pool, PoolLimits, ShardStage,
+    Sizing,
+};
+use super::replacement::{Replacement, plan_replacement, retired_pods};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Plan {
@@ -17,6 +21,9 @@ pub(super) struct Plan {
     /// How many more replicas of open shards fit.
     pub(super) free_replicas: u32,
     pub(super) moves: Moves,
+    pub(super) replacement: Replacement,
+    /// Present if the pool is to be deleted, with the claims of these pods.
+    pub(super) retired_pods: Option<Vec<PodName>>,
 }
 
 /// Moves in a pool, for its status and metrics.
@@ -29,6 +36,8 @@ pub(super) struct Moves {
     pub(super) leaving_pods: Vec<PodName>,
     /// Number of shards that are moving, for any cause.
     pub(super) moving_shards: usize,
+    /// Number of shards that wait for room to leave another pool, or a volume that is replaced.
+    pub(super) blocked_shards: usize,
     /// Number of replicas on lost pods.
     pub(super) lost_replicas: usize,
     /// Lost pods, with the reason.
@@ -41,27 +50,44 @@ pub(super) fn current_pods(observed: &ObservedPool) -> u32 {
     current_pods.map_or(0, |replicas| u32::try_from(replicas).unwrap_or(0))
 }
 
-/// The pods that let the operator read all volumes, while it has no other way to know what is on them: in a pool that
-/// starts, and in one whose streams have no shards yet. Pods with logs then stay.
+/// The pods that let the operator read volumes, while it has no other way to know what is on them: all in a pool that
+/// starts or retires, and in one whose streams have no shards yet, and restored ones at any time. Pods with logs then stay.
 fn pods_for_volumes(observed: &ObservedPool) -> u32 {
     let has_no_shards = observed.shards.is_empty();
     let is_starting = observed.set.is_none() && (has_no_shards || observed.pods.is_empty());
-    if !(is_starting || (has_no_shards && observed.streams > 0)) {
-        return 0;
-    }
+    let reads_all =
+        is_starting || observed.is_retiring() || (has_no_shards && observed.streams > 0);
     let set = set_name(&observed.pool.name_any());
-    let claims = observed.claims.iter().filter(|claim| has_volume(claim));
+    let claims = observed.claims.iter();
+    let claims = claims.filter(|it| (reads_all && has_volume(it)) || is_unread_restore(it));
+    // A `StatefulSet` that is recreated keeps its pods.
+    let kept = observed.pods.iter().filter(|_| observed.set.is_none());
+    let kept = kept.filter_map(|pod| pod.name_any().parse().ok());
     let pods = claims.filter_map(|claim| pod_of_claim(claim, &set));
-    pods.map(|pod| pod.ordinal().saturating_add(1))
+    pods.chain(kept)
+        .map(|pod: PodName| pod.ordinal().saturating_add(1))
         .max()
         .unwrap_or(0)
+}
+
+/// The shards with only their pods in this pool. One that arrives from another pool needs room as a new one does.
+fn own_part(observed: &ObservedPool) -> Vec<PlacedShard> {
+    let set = set_name(&observed.pool.name_any());
+    let mut shards = observed.shards.clone();
+    shards.retain_mut(|shard| {
+        let was_assigned = !shard.replicas.is_empty();
+        shard.replicas.retain(|pod| pod.stateful_set() == set);
+        shard.voters.retain(|pod| pod.stateful_set() == set);
+        !(was_assigned && shard.replicas.is_empty() && shard.stage == ShardStage::Retained)
+    });
+    shards
 }
 
 /// Number of pods to consider: those that exist, that the pool could need, or that have replicas.
 pub(super) fn candidate_count(observed: &ObservedPool) -> u32 {
     let current_pods = current_pods(observed);
     let sizing = sizing(observed, false);
-    let (_, pods) = placement::required_pods(&observed.shards, &[], limits(observed), sizing);
+    let (_, pods) = placement::required_pods(&own_part(observed), &[], limits(observed), sizing);
     // Each pod can be lost or full, and need a replacement.
     pods.saturating_add(pods.max(current_pods))
 }
@@ -83,11 +109,11 @@ fn sizing(observed: &ObservedPool, is_draining: bool) -> Sizing {
     }
 }
 
-/// `is_steady` says that the health of all pods has been unchanged for a while, and `is_draining` that the previous plan
-/// emptied pods.
+/// `candidates` are the pool's own pods, then the foreign ones. `is_steady` says that the health of all pods has been
+/// unchanged for a while, and `is_draining` that the previous plan emptied pods.
 pub(super) fn plan(
     observed: &ObservedPool,
-    candidates: Vec<Candidate>,
+    mut candidates: Vec<Candidate>,
     lost_pods: Vec<(PodName, &'static str)>,
     is_steady: bool,
     is_draining: bool,
@@ -95,8 +121,18 @@ pub(super) fn plan(
     let limits = limits(observed);
     let current_pods = current_pods(observed);
     let sizing = sizing(observed, is_draining);
-    let (target_pods, pods) =
-        placement::required_pods(&observed.shards, &candidates, limits, sizing);
+    let own = candidates.partition_point(|it| it.role != PodRole::Foreign);
+    let own = &mut candidates[..own];
+    let replacement = plan_replacement(observed, own, current_pods);
+    let retired_pods = retired_pods(observed, own);
+    let (mut target_pods, pods) =
+        placement::required_pods(&own_part(observed), own, limits, sizing);
+    let pods = pods.max(replacement.pods);
+    // New shards must not wait for a pod whose storage class may never give it a volume.
+    let spare = own[..replacement.pods as usize].last();
+    if spare.is_some_and(|it| it.health == PodHealth::Up || it.may_have_logs) {
+        target_pods = target_pods.max(replacement.pods);
+    }
     let pool = Pool {
         shards: observed.shards.clone(),
         candidates,
@@ -120,7 +156,8 @@ pub(super) fn plan(
         .map(|change| (change.shard, change.pods));
     let is_leaving = |candidate: &&Candidate| {
         let ordinal = candidate.pod.ordinal();
-        (target_pods..pods.min(current_pods)).contains(&ordinal)
+        (target_pods.max(replacement.pods)..pods.min(current_pods)).contains(&ordinal)
+            && candidate.role != PodRole::Foreign
             && candidate.health != PodHealth::Lost
     };
     Plan {
@@ -137,6 +174,7 @@ pub(super) fn plan(
                 .map(|it| it.pod.clone())
                 .collect(),
             moving_shards: pool.moving_shards(),
+            blocked_shards: placement::blocked_shards(&pool),
             lost_replicas,
             lost_pods,
         },
@@ -145,5 +183,7 @@ pub(super) fn plan(
             .chain(extended)
             .chain(moved)
             .collect(),
+        replacement,
+        retired_pods,
     }
 }

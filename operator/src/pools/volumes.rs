@@ -19,10 +19,10 @@ pub(super) struct VolumeExpansion {
 }
 
 /// Compares the claims with the size `desired`. Claims never shrink.
-pub(super) fn volume_expansion(
+pub(super) fn volume_expansion<'a>(
     desired: &str,
     set: Option<&StatefulSet>,
-    claims: &[PersistentVolumeClaim],
+    claims: impl IntoIterator<Item = &'a PersistentVolumeClaim>,
 ) -> VolumeExpansion {
     let mut volume_expansion = VolumeExpansion {
         is_template_outdated: template_size(set).is_some_and(|size| bytes(&size) != bytes(desired)),

@@ -1,13 +1,15 @@
 //! Rebuilds the shards of a stream from its logs and from the `Shard` objects that are left. Pure.
 //!
 //! The logs decide which shards exist and which are closed. Objects and catalog entries add the exact times. Without
-//! them, a time is the earliest one that the logs allow.
+//! them, a time is the earliest one that the logs allow. **Invariant:** such a time gets into the sequence numbers of records
+//! only if the user has accepted that.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, ShardStatus};
+use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{
     HashKeyRange, PodName, SequenceNumber, ShardId, ShardPhase, ShardUid, Timestamp,
 };
@@ -24,6 +26,10 @@ pub(super) struct Sources<'a> {
     pub(super) horizon: Timestamp,
     /// Whether a shard without an object may come back from less than a majority of its replicas.
     pub(super) accepts_minority: bool,
+    /// Sequence numbers from before, which the user has given. Each has the creation time of its shard.
+    pub(super) numbers: &'a [SequenceNumber],
+    /// Whether records may get sequence numbers with an estimated creation time.
+    pub(super) accepts_estimates: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +48,8 @@ pub(super) enum Gap {
     Minority(ShardId),
     MissingChildren(ShardId),
     MissingHashKeys,
+    /// The first of so many child shards with records whose creation time is not known.
+    UnknownTime(ShardId, usize),
 }
 
 impl fmt::Display for Gap {
@@ -51,6 +59,11 @@ impl fmt::Display for Gap {
             Self::Minority(id) => write!(f, "only a minority of the replicas of {id} is left"),
             Self::MissingChildren(id) => write!(f, "children of {id} are missing"),
             Self::MissingHashKeys => f.write_str("the open shards do not cover all hash keys"),
+            Self::UnknownTime(id, count) => write!(
+                f,
+                "an earlier release did not store the creation time of {count} child shards, from {id} on, which is part of \
+                 their sequence numbers"
+            ),
         }
     }
 }
@@ -65,6 +78,8 @@ struct Member<'a> {
     has_majority: bool,
     is_child: bool,
     is_opened: bool,
+    /// Whether a source has the creation time from after the shard opened.
+    is_created_final: bool,
 }
 
 type Members<'a> = BTreeMap<ShardId, Member<'a>>;
@@ -95,7 +110,7 @@ pub(super) fn rebuild(sources: Sources<'_>) -> Result<Lineage, Gap> {
     members.retain(|_, it| {
         it.is_opened || it.has_object || it.shard.parents().any(|id| closed.contains(&id))
     });
-    let estimated = set_creation_times(&mut members);
+    let estimated = set_creation_times(&mut members, sources.numbers);
     close_parents(&mut members)?;
     let is_leftover =
         |it: &Member<'_>| !(it.has_object || it.has_majority || sources.accepts_minority);
@@ -111,7 +126,16 @@ pub(super) fn rebuild(sources: Sources<'_>) -> Result<Lineage, Gap> {
     }
     check_coverage(&members)?;
     let estimated = estimated.into_iter().filter(|id| members.contains_key(id));
-    let estimated = estimated.collect();
+    let estimated: Vec<_> = estimated.collect();
+    let has_records = |id: &&ShardId| {
+        members[*id]
+            .log
+            .is_some_and(|it| it.summary.next_ordinal > 0)
+    };
+    let renumbered: Vec<_> = estimated.iter().filter(has_records).collect();
+    if let Some(first) = renumbered.first().filter(|_| !sources.accepts_estimates) {
+        return Err(Gap::UnknownTime(**first, renumbered.len()));
+    }
     let shards = members.into_values().map(
         |Member {
              mut shard,
@@ -207,6 +231,10 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
     let is_active = log.is_some_and(|it| it.summary.phase != ShardPhase::AwaitingActivation);
     Some(Member {
         has_object: object.is_some(),
+        is_created_final: !is_child
+            || shard.opened_at.is_some()
+            || shard.status.is_closed()
+            || logs.iter().any(|log| log.created < shard.created),
         is_opened: !is_child || is_active || shard.opened_at.is_some(),
         log,
         has_majority,
@@ -266,36 +294,50 @@ fn link_parents(members: &mut Members<'_>) {
 }
 
 /// The catalog sets the creation time of a child again when it opens. Returns the shards for which that time is unknown.
-fn set_creation_times(members: &mut Members<'_>) -> Vec<ShardId> {
-    let is_unknown = |it: &&Member<'_>| {
-        it.is_child && it.is_opened && it.shard.opened_at.is_none() && !it.is_closed()
-    };
-    let unknown: Vec<_> = members
-        .values()
-        .filter(is_unknown)
-        .map(|it| it.shard.id)
-        .collect();
-    // The catalog opens siblings together, after the last of them is activated.
-    let mut activations = BTreeMap::new();
+fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> Vec<ShardId> {
+    // The catalog opens siblings together, after the last of them is activated, and gives them one time.
     let operation = |it: &Shard| it.parent.unwrap_or(it.id);
-    for member in members.values() {
+    let (mut activations, mut known) = (BTreeMap::new(), BTreeMap::new());
+    for member in members.values().filter(|it| it.is_child) {
         let last = activations.entry(operation(&member.shard)).or_insert(None);
         *last = member.log.and_then(|log| log.activated_at).max(*last);
+        let recorded = member.is_created_final.then_some(member.shard.created);
+        if let Some(time) = recorded.or_else(|| given_time(member, numbers)) {
+            known.insert(member.shard.parent.ok_or(member.shard.id), time);
+        }
     }
-    for id in &unknown {
-        let shard = &members[id].shard;
+    let is_unknown = |it: &&Member<'_>| it.is_opened && !it.is_created_final;
+    let unknown = members.values().filter(is_unknown).map(|it| it.shard.id);
+    let mut estimated = Vec::new();
+    for id in unknown.collect::<Vec<_>>() {
+        let Member {
+            shard, has_object, ..
+        } = &members[&id];
         let parents = shard.parents().filter_map(|id| members.get(&id));
         let ends = parents.flat_map(|it| it.log_end().into_iter().chain([it.shard.created]));
         let end = ends.chain(activations[&operation(shard)]).max();
-        if let (Some(end), Some(child)) = (end, members.get_mut(id)) {
-            let after = Timestamp::from_secs(end.as_secs() + 1);
-            child.shard.created = child.shard.created.max(after);
+        let after = end.map(|end| Timestamp::from_secs(end.as_secs() + 1));
+        let estimate = after.map_or(shard.created, |after| after.max(shard.created));
+        let exact = known.get(&shard.parent.ok_or(id)).copied();
+        // Only an object from the middle of its split has an earlier time than the logs allow.
+        if exact.is_none() && (!has_object || estimate != shard.created) {
+            estimated.push(id);
+        }
+        if let Some(child) = members.get_mut(&id) {
+            child.shard.created = exact.unwrap_or(estimate);
         }
     }
-    unknown
-        .into_iter()
-        .filter(|id| !members[id].has_object)
-        .collect()
+    estimated
+}
+
+/// The creation time in a number of this shard. A number of another stream usually has one that the log rules out.
+fn given_time(member: &Member<'_>, numbers: &[SequenceNumber]) -> Option<Timestamp> {
+    let (shard, log) = (&member.shard, member.log?);
+    let latest = shard.created.max(log.summary.last_arrival);
+    let possible = shard.created..=latest.plus(CLOCK_SKEW_MAX);
+    let own = numbers.iter().filter(|it| it.shard() == shard.id);
+    let mut times = own.map(|it| Timestamp::from_secs(it.shard_created_secs()));
+    times.find(|time| possible.contains(time))
 }
 
 fn children_by_parent<'a>(members: &'a Members<'a>) -> BTreeMap<ShardId, Vec<&'a Member<'a>>> {

@@ -123,9 +123,16 @@ fn closing(stream: &Stream, parent: &Shard) -> Closing {
     }
 }
 
-/// What a forced recovery keeps of each shard.
+/// What a forced recovery keeps. A log that has its end lacks no record, so the others come first, the oldest one first.
 pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
-    let named = lost.iter().take(NAMED_MAX).map(|it| {
+    let is_complete = |it: &LostMajority<'_>| it.survivor.summary.phase == ShardPhase::Closed;
+    let end = |it: &LostMajority<'_>| match it.survivor.summary.next_ordinal {
+        0 => it.shard.opened_at.unwrap_or(it.shard.created),
+        _ => it.survivor.summary.last_arrival,
+    };
+    let mut sorted = lost.to_vec();
+    sorted.sort_by_key(|it| (is_complete(it), end(it)));
+    let named = sorted.iter().take(NAMED_MAX).map(|it| {
         let (id, pod, summary) = (it.shard.id, &it.survivor.holder.pod, &it.survivor.summary);
         let count = summary.next_ordinal;
         match Time::from_millis(summary.last_arrival.as_millis()) {
@@ -139,8 +146,10 @@ pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
     if lost.len() > NAMED_MAX {
         parts.push(format!("{} more shards", lost.len() - NAMED_MAX));
     }
-    format!(
-        "{}. Later records may be lost, also acknowledged ones",
-        parts.join("; ")
-    )
+    let earliest = sorted.first().filter(|it| !is_complete(it)).map(end);
+    let loss = match earliest.and_then(|it| Time::from_millis(it.as_millis()).ok()) {
+        Some(time) => format!("Records from {time} on may be lost, also acknowledged ones"),
+        None => "These logs are closed and complete".to_owned(),
+    };
+    format!("{}. {loss}", parts.join("; "))
 }

@@ -6,7 +6,7 @@
 //!  volumes ─► majority ─► ForceLeader, new shards                              forced
 //! ```
 //!
-//! **Invariant:** nothing here deletes a log or gives up a record without an annotation that asks for it.
+//! **Invariant:** nothing here deletes a log or discards a record without an annotation that asks for it.
 
 mod forced;
 mod incarnations;
@@ -16,6 +16,7 @@ mod observe;
 mod orphans;
 mod rebuild;
 mod reconcile;
+mod unread;
 
 #[cfg(test)]
 mod recovery_test;

@@ -1,21 +1,25 @@
-//! Reads the volumes of a pool.
+//! Reads volumes, and their claims.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use anabranch_crds::ShardPool;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::{PodName, ShardUid, StreamName};
 use anabranch_shard_api::{Disk, StoredLog, StoredLogs};
 use futures_util::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
 use kube::api::ListParams;
+use kube::core::DeserializeGuard;
 use tracing::debug;
 
 use super::reconcile::RecoveryController;
+use super::unread::Inventory;
 use crate::disks::DiskReport;
 use crate::pools::{has_volume, pod_of_claim};
 
-/// The volumes of one pool whose pods have answered.
+/// Volumes whose pods have answered.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Volumes {
     pub(super) by_pod: BTreeMap<PodName, StoredLogs>,
@@ -45,6 +49,12 @@ impl Volumes {
         logs.filter(move |log| log.stream == *stream && !self.deleted.contains(&log.uid))
     }
 
+    pub(super) fn of_pool(&self, pool: &str) -> Self {
+        let (set, volumes) = (set_name(pool), self.by_pod.iter());
+        let volumes = volumes.filter(|(pod, _)| pod.stateful_set() == set);
+        Self::new(volumes.map(|(pod, it)| (pod.clone(), it.clone())).collect())
+    }
+
     /// A pod that cannot describe its logs.
     pub(super) fn older_pod(&self) -> Option<&PodName> {
         let older = self.by_pod.iter().find(|(_, it)| it.is_manifest_only);
@@ -66,6 +76,28 @@ impl RecoveryController {
             Some((pod, logs.ok()?))
         });
         Volumes::new(join_all(requests).await.into_iter().flatten().collect())
+    }
+
+    async fn pools(&self) -> kube::Result<Vec<ShardPool>> {
+        let pools = self.api::<DeserializeGuard<ShardPool>>();
+        let pools = pools.list(&ListParams::default()).await?;
+        let pools = pools.into_iter().filter_map(|guarded| guarded.0.ok());
+        Ok(pools
+            .filter(|it| it.metadata.deletion_timestamp.is_none())
+            .collect())
+    }
+
+    pub(super) async fn inventory(&self) -> kube::Result<Inventory> {
+        let all = ListParams::default();
+        let claims = self.api::<PersistentVolumeClaim>().list(&all).await?.items;
+        let sets = self.api::<StatefulSet>().list(&all).await?.into_iter();
+        let sets =
+            sets.filter_map(|set| Some((set.name_any(), set.spec.replicas?.try_into().ok()?)));
+        Ok(Inventory {
+            claims,
+            sets: sets.collect(),
+            pools: self.pools().await?,
+        })
     }
 
     /// The pods of `pool` that have a volume. The pool removes a pod only when its volume is empty.

@@ -1,22 +1,29 @@
 //! Brings the `Shard` objects of a stream up to date with its volumes: before the stream starts, and when a restore has
 //! left them behind.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use anabranch_catalog_kube::ShardObjects;
+use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{DataStream, DesiredStream, ShardPool, labels};
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::retention::trim_horizon;
+use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_domain::{PodName, StreamName, StreamUid, Timestamp};
 use anabranch_process::{Clock as _, SystemClock};
+use anabranch_shard_api::Disk;
 use kube::ResourceExt as _;
+use tokio::sync::OnceCell;
 
 use super::forced::{force_command, is_forced};
 use super::incarnations::{Incarnation, incarnations};
 use super::lineage::{Gap, Lineage, Sources, rebuild};
-use super::observe::{Volumes, disks_of};
+use super::observe::Volumes;
 use super::reconcile::RecoveryController;
+use super::unread::{Inventory, NewStream};
+use crate::disks::DiskReport;
+use crate::pools::has_volume;
 
 /// Whether a `DataStream` without a stream UID can start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,44 +32,95 @@ pub enum Start {
     Ready(Option<Timestamp>),
     /// With the text for the condition.
     Waiting(String),
+    /// The stream names a pool, and claims of its own pool are left. With their size.
+    NeedsOwnPool(String),
     /// With a text that says what to do.
     Refused(String),
 }
 
-/// The volumes of a pool, read once for all its new streams.
-#[derive(Debug, Default)]
+/// The volumes of the namespace, read once for all new streams.
+#[derive(Debug)]
 pub(super) struct Survey {
-    volumes: Volumes,
-    /// Pods with a volume that did not answer.
-    silent: Vec<PodName>,
-    /// The streams with orphaned logs in the status of the pool. `None` until all volumes have been read once.
-    listed: Option<HashSet<String>>,
+    inventory: Inventory,
+    report: Option<Arc<DiskReport>>,
+    /// The logs, once a disk has the name of a new stream.
+    volumes: OnceCell<Volumes>,
 }
 
 impl RecoveryController {
-    /// Looks for the records of `object` on the volumes of `pool`, and writes the `Shard` objects that they need.
+    /// Looks for the records of `object` on all volumes, and writes the `Shard` objects that they need. The stream moves to
+    /// `pool` after it has adopted them.
     pub async fn prepare(&self, object: &DataStream, pool: &str) -> anyhow::Result<Start> {
-        let spec = DesiredStream::of(object)?;
+        let (name, spec) = (object.name_any(), DesiredStream::of(object)?);
         let stream: StreamName = spec.stream_name.parse()?;
-        // The adoption reports objects of another stream or pool. Own ones are from an interrupted creation.
-        let retained = self.catalog.retained_shards(&object.name_any())?;
+        // The adoption reports objects of another stream. Own ones are from an interrupted creation.
+        let retained = self.catalog.retained_shards(&name)?;
         let is_foreign = retained
             .iter()
-            .any(|it| it.object != object.name_any() || it.stream != stream || it.pool != pool);
+            .any(|it| it.object != name || it.stream != stream);
         let objects = self.catalog.shard_objects(object);
         let Some(objects) = objects.filter(|it| !it.are_own && !is_foreign) else {
             return Ok(Start::Ready(None));
         };
-        let survey = self.survey(pool).await?;
-        let Survey {
-            volumes,
-            silent,
-            listed,
-        } = &*survey;
-        let found = self.incarnation(volumes, &stream, objects.stream_uid);
-        let may_be_hidden = listed
-            .as_ref()
-            .is_none_or(|it| it.contains(stream.as_str()));
+        let survey = self.survey().await?;
+        let (no_disks, no_volumes) = (BTreeMap::new(), Volumes::default());
+        let disks = survey.report.as_ref().map_or(&no_disks, |it| &it.disks);
+        let holds = |disk: &Disk| disk.streams.contains(stream.as_str());
+        let volumes = if disks.values().any(holds) {
+            // Any of them may know that a log is that of a deleted shard.
+            let read = || self.read_volumes(disks.keys().cloned().collect());
+            survey.volumes.get_or_init(read).await
+        } else {
+            &no_volumes
+        };
+        let new = NewStream {
+            object: &name,
+            stream: stream.as_str(),
+            pool,
+        };
+        let assigned = objects.shards.iter().flat_map(|it| &it.replicas).collect();
+        let mut unread = survey
+            .inventory
+            .unread(new, &assigned, |pod| disks.contains_key(pod));
+        let unlisted = disks
+            .iter()
+            .filter(|(pod, disk)| holds(disk) && !volumes.by_pod.contains_key(*pod));
+        unread.silent.extend(unlisted.map(|(pod, _)| pod.clone()));
+        if let Some(size) = unread.own_size {
+            return Ok(Start::NeedsOwnPool(size));
+        }
+        if let Some((pool, claims)) = unread.without_pool.first_key_value() {
+            return Ok(Start::Refused(format!(
+                "the volumes of ShardPool {pool} have records of this stream, but that pool does not exist. Create it, and the \
+                 stream takes its records from there. To start empty, delete the claims with all their records: kubectl delete pvc {}",
+                claims.join(" ")
+            )));
+        }
+        let found = (&stream, &objects, volumes);
+        let start = self.start_from(object, found, &unread.silent, &survey.inventory);
+        let start = start.await?;
+        let is_empty = objects.shards.is_empty() && volumes.logs_of(&stream).next().is_none();
+        if is_empty && start == Start::Ready(None) && !unread.unknown.is_empty() {
+            let (count, first) = (unread.unknown.len(), &unread.unknown[0]);
+            let text = format!(
+                "the stream starts empty. {count} claims without a ShardPool were never read, such as {first}. If they have its \
+                 records, create their pool"
+            );
+            self.report(object, "VolumesNotRead", text);
+        }
+        Ok(start)
+    }
+
+    /// `silent` are the pods that may have more records.
+    async fn start_from(
+        &self,
+        object: &DataStream,
+        (stream, objects, volumes): (&StreamName, &ShardObjects, &Volumes),
+        silent: &BTreeSet<PodName>,
+        inventory: &Inventory,
+    ) -> anyhow::Result<Start> {
+        let spec = DesiredStream::of(object)?;
+        let found = self.incarnation(volumes, stream, objects.stream_uid);
         let waiting = || {
             let pods: Vec<_> = silent.iter().map(PodName::as_str).collect();
             let pods = pods.join(", ");
@@ -71,12 +129,12 @@ impl RecoveryController {
             ))
         };
         // With objects, a majority of each shard is enough.
-        if !silent.is_empty() && may_be_hidden && (objects.shards.is_empty() || found.is_none()) {
+        if !silent.is_empty() && (objects.shards.is_empty() || found.is_none()) {
             return Ok(waiting());
         }
         if let Some(pod) = volumes.older_pod() {
             let known: HashSet<_> = objects.shards.iter().map(|shard| shard.uid).collect();
-            let is_known = volumes.logs_of(&stream).all(|log| known.contains(&log.uid));
+            let is_known = volumes.logs_of(stream).all(|log| known.contains(&log.uid));
             let text = format!(
                 "the volumes have records of this stream: waiting until {pod} runs this release"
             );
@@ -89,27 +147,27 @@ impl RecoveryController {
         let Some(found) = found else {
             return Ok(Start::Ready(None));
         };
+        let refused = |problem: &str| {
+            let command = delete_command(&found, &inventory.pools);
+            Start::Refused(format!(
+                "the volumes have records of this stream, but {problem}. To start empty: {command}"
+            ))
+        };
         let retention = found.entries().map(|entry| entry.retention_hours).max();
         if let Some(hours) =
             retention.filter(|it| objects.shards.is_empty() && *it > spec.retention_hours)
         {
-            let problem =
-                format!("their retention is {hours}h. Set retention to that, and lower it later");
-            return Ok(Start::Refused(refusal(&problem, pool, found.uid)));
+            return Ok(refused(&format!(
+                "their retention is {hours}h. Set retention to that, and lower it later"
+            )));
         }
-        let lineage = match lineage(object, &objects, &found, volumes, spec.retention_hours) {
+        let lineage = match lineage(object, objects, &found, volumes, spec.retention_hours) {
             Ok(lineage) => lineage,
             Err(_) if !silent.is_empty() => return Ok(waiting()),
-            Err(gap) => {
-                return Ok(Start::Refused(refusal(
-                    &advice(gap, object),
-                    pool,
-                    found.uid,
-                )));
-            }
+            Err(gap) => return Ok(refused(&advice(gap, object))),
         };
         if !self
-            .write(object, &objects, (&stream, found.uid), &lineage)
+            .write(object, objects, (stream, found.uid), &lineage)
             .await?
         {
             return Ok(Start::Waiting("the Shard objects are changing".to_owned()));
@@ -216,35 +274,23 @@ impl RecoveryController {
         Ok(true)
     }
 
-    async fn survey(&self, pool: &str) -> anyhow::Result<Arc<Survey>> {
-        let mut surveys = self.surveys.lock().await;
-        if let Some(survey) = surveys.get(pool) {
+    async fn survey(&self) -> anyhow::Result<Arc<Survey>> {
+        let mut known = self.survey.lock().await;
+        if let Some(survey) = &*known {
             return Ok(Arc::clone(survey));
         }
-        let mut survey = Survey::default();
-        let expected = self.pods_with_volumes(pool).await?;
-        if !expected.is_empty() {
-            let report = self.disks.refresh().await;
-            let disks = disks_of(&report, pool);
-            let mut answered: Vec<PodName> = disks.keys().copied().cloned().collect();
-            let in_use = self.catalog.shards_in_use();
-            if disks.values().any(|disk| !disk.shards.is_subset(&in_use)) {
-                survey.volumes = self.read_volumes(answered).await;
-                answered = survey.volumes.by_pod.keys().cloned().collect();
-            }
-            survey.silent = expected
-                .into_iter()
-                .filter(|it| !answered.contains(it))
-                .collect();
-        }
-        if !survey.silent.is_empty() {
-            let pool = self.api::<ShardPool>().get_opt(pool).await?;
-            let listed = pool.and_then(|pool| pool.status?.orphaned_logs);
-            survey.listed = listed.map(|all| all.into_iter().map(|it| it.stream_name).collect());
-        }
-        let survey = Arc::new(survey);
-        surveys.insert(pool.to_owned(), Arc::clone(&survey));
-        Ok(survey)
+        let inventory = self.inventory().await?;
+        let report = if inventory.claims.iter().any(has_volume) {
+            Some(self.disks.refresh().await)
+        } else {
+            None
+        };
+        let survey = Arc::new(Survey {
+            inventory,
+            report,
+            volumes: OnceCell::new(),
+        });
+        Ok(Arc::clone(known.insert(survey)))
     }
 }
 
@@ -255,7 +301,17 @@ fn lineage(
     volumes: &Volumes,
     retention_hours: u32,
 ) -> Result<Lineage, Gap> {
+    let given = object.annotations().get(labels::SEQUENCE_NUMBERS);
+    let given = given
+        .into_iter()
+        .flat_map(|it| it.split(','))
+        .map(str::trim);
+    let numbers = given
+        .clone()
+        .filter_map(|it| it.parse::<ClientSequenceNumber>().ok()?.number());
     rebuild(Sources {
+        numbers: &numbers.collect::<Vec<_>>(),
+        accepts_estimates: given.into_iter().any(|it| it == labels::ESTIMATE),
         objects: &objects.shards,
         logs: &found.logs,
         deleted: &volumes.deleted,
@@ -271,20 +327,31 @@ fn advice(gap: Gap, object: &DataStream) -> String {
             "{advice}, or continue without them: {}",
             force_command(object)
         ),
+        Gap::UnknownTime(id, _) => format!(
+            "{gap}. Restore the Shard objects, or add a sequence number of {id}, such as a checkpoint, to the list in the \
+             annotation {}. With the word {} in that list, records may get other numbers",
+            labels::SEQUENCE_NUMBERS,
+            labels::ESTIMATE
+        ),
         _ => advice,
     }
 }
 
-fn refusal(problem: &str, pool: &str, uid: StreamUid) -> String {
+/// Deletes the logs of `found` in each of the `pools` that has some.
+pub(super) fn delete_command(found: &Incarnation<'_>, pools: &[ShardPool]) -> String {
+    let sets: HashSet<_> = found
+        .logs
+        .iter()
+        .map(|it| it.holder.pod.stateful_set())
+        .collect();
+    let pools = pools.iter().map(ShardPool::name_any);
+    let pools: Vec<_> = pools
+        .filter(|it| sets.contains(set_name(it).as_str()))
+        .collect();
     format!(
-        "the volumes have records of this stream, but {problem}. To start empty: {}",
-        delete_command(pool, uid)
-    )
-}
-
-pub(super) fn delete_command(pool: &str, uid: StreamUid) -> String {
-    format!(
-        "kubectl annotate shardpool {pool} {}={uid}",
-        labels::DELETE_LOGS
+        "kubectl annotate shardpool {} {}={}",
+        pools.join(" "),
+        labels::DELETE_LOGS,
+        found.uid
     )
 }

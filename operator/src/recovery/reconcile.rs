@@ -1,4 +1,4 @@
-//! Compares the volumes of each pool with the custom resources.
+//! Compares the volumes with the custom resources.
 //!
 //! It runs in the loop of the stream controller, so no adoption uses logs while they are deleted.
 
@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_catalog_kube::KubernetesCatalog;
-use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, record};
+use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, holds, record};
 use anabranch_crds::data_stream::StreamPhase;
 use anabranch_crds::{DataStream, DesiredStream, ShardPool, Time, labels};
 use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_domain::{PodName, ShardUid, StreamName, StreamUid};
 use anabranch_shard_api::{Disk, RemoteShards};
-use kube::api::{ListParams, Patch, PatchParams};
-use kube::core::{DeserializeGuard, NamespaceResourceScope};
+use kube::api::{Patch, PatchParams};
+use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -27,9 +27,9 @@ use super::majority::{describe, lost_majorities};
 use super::observe::{Volumes, disks_of};
 use super::orphans::orphans;
 use super::rebuild::{Survey, delete_command};
+use super::unread::late_claim;
 use crate::disks::{DiskMonitor, DiskReport};
 use crate::events::{EventMessage, EventRecorder, Severity};
-use crate::streams::PlacementSpec;
 
 /// The loop runs after each change of the catalog. A round visits all shards.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_secs(2);
@@ -41,8 +41,8 @@ pub struct RecoveryController {
     pub(super) remote: Arc<RemoteShards>,
     pub(super) disks: Arc<DiskMonitor>,
     events: EventRecorder,
-    /// By pool. Valid for the `DataStream` objects of one reconcile.
-    pub(super) surveys: tokio::sync::Mutex<BTreeMap<String, Arc<Survey>>>,
+    /// Valid for the `DataStream` objects of one reconcile.
+    pub(super) survey: tokio::sync::Mutex<Option<Arc<Survey>>>,
     findings: Mutex<Findings>,
 }
 
@@ -78,46 +78,60 @@ impl RecoveryController {
             remote,
             disks,
             events,
-            surveys: tokio::sync::Mutex::default(),
+            survey: tokio::sync::Mutex::default(),
             findings: Mutex::default(),
         }
     }
 
     /// Called before each reconcile of the streams.
     pub async fn reconcile(&self) {
-        self.surveys.lock().await.clear();
+        *self.survey.lock().await = None;
         let last = self.findings().at;
         let is_due = last.is_none_or(|at| at.elapsed() >= ROUND_INTERVAL_MIN);
         let Some(report) = self.disks.latest().filter(|_| is_due) else {
             return;
         };
-        let pools = self.api::<DeserializeGuard<ShardPool>>();
-        let pools = match pools.list(&ListParams::default()).await {
-            Ok(pools) => pools.into_iter().filter_map(|guarded| guarded.0.ok()),
-            Err(failure) => return warn!(%failure, "list of pools failed, retrying"),
+        let inventory = match self.inventory().await {
+            Ok(inventory) => inventory,
+            Err(failure) => return warn!(%failure, "list of pools and claims failed, retrying"),
         };
-        let mut streams = BTreeMap::<String, Vec<Running>>::new();
-        for running in self
-            .catalog
-            .data_streams()
-            .into_iter()
-            .filter_map(|it| self.running(it))
-        {
-            let pool = PlacementSpec::of(&running.object).pool;
-            streams.entry(pool).or_default().push(running);
-        }
-        let in_use = self.catalog.shards_in_use();
+        let (pools, restored) = (&inventory.pools, inventory.restored_without_pool());
+        let streams = self.catalog.data_streams().into_iter();
+        let streams: Vec<_> = streams.filter_map(|it| self.running(it)).collect();
+        let (volumes, affected) = self.read_affected(pools, &streams, &report).await;
         let mut needs = BTreeMap::new();
-        // Collected first: the future would not be `Send` with a closure inside the iterator.
-        let pools: Vec<_> = pools
-            .filter(|pool| pool.metadata.deletion_timestamp.is_none())
-            .collect();
+        for running in affected {
+            let name = running.object.name_any();
+            let need = self.reconcile_stream(running, &volumes).await;
+            let need = need.unwrap_or_else(|failure| {
+                warn!(stream = name, %failure, "recovery of stream failed, retrying");
+                Some((
+                    Reason::Refused,
+                    format!("the recovery has failed, and is retried: {failure}"),
+                ))
+            });
+            needs.extend(need.map(|need| (name, need)));
+        }
+        // Read after the volumes: a shard has its object before it has a log.
+        let (in_use, origins) = (self.catalog.shards_in_use(), self.catalog.shard_origins());
+        let all_orphans = orphans(&volumes, &in_use, &origins);
+        for running in streams.iter().filter(|_| volumes.older_pod().is_none()) {
+            let name = running.object.name_any();
+            let text = earlier_records(running, &all_orphans, &volumes, pools)
+                .or_else(|| late_claim(&restored, &name, running.name.as_str()));
+            if let Some(text) = text {
+                let need = needs.entry(name);
+                need.or_insert((Reason::OrphanedLogs, text));
+            }
+        }
         for pool in pools {
-            let name = pool.name_any();
-            let streams = streams.remove(&name).unwrap_or_default();
-            let reconciled = self.reconcile_pool(&pool, &streams, &report, &in_use, &mut needs);
-            if let Err(failure) = reconciled.await {
-                warn!(pool = name, %failure, "orphaned logs not listed or deleted, retrying");
+            let own = volumes.of_pool(&pool.name_any());
+            let orphans = orphans(&own, &in_use, &origins);
+            if let Err(failure) = self
+                .reconcile_pool(pool, &own, &orphans, &report, &in_use)
+                .await
+            {
+                warn!(pool = pool.name_any(), %failure, "orphaned logs not listed or deleted, retrying");
             }
         }
         let at = Some(Instant::now());
@@ -153,63 +167,78 @@ impl RecoveryController {
         })
     }
 
+    /// Reads the pools that have logs without a stream, and those of the streams that may need a recovery. Returns these
+    /// streams. A stream that moves has logs in two pools.
+    async fn read_affected<'a>(
+        &self,
+        pools: &[ShardPool],
+        streams: &'a [Running],
+        report: &DiskReport,
+    ) -> (Volumes, Vec<&'a Running>) {
+        let in_use = self.catalog.shards_in_use();
+        let pods = pools
+            .iter()
+            .filter(|it| has_unused_logs(it, report, &in_use));
+        let pods = pods.flat_map(|it| disks_of(report, &it.name_any()).into_keys());
+        let pods: Vec<_> = pods.cloned().collect();
+        let mut volumes = self.read_volumes(pods).await;
+        let unused = volumes.logs().filter(|log| !in_use.contains(&log.uid));
+        let unused: HashSet<_> = unused.map(|log| log.stream.clone()).collect();
+        let (mut affected, mut sets) = (Vec::new(), HashSet::new());
+        for running in streams {
+            let stream = report.catalog_before.streams.get(&running.name);
+            let shards = || stream.into_iter().flat_map(|stream| stream.shards.values());
+            if unused.contains(&running.name)
+                || running.is_broken
+                || is_forced(&running.object)
+                || has_lost_data(&running.object)
+                || shards().any(|it| lacks_majority(it, &report.disks))
+            {
+                let disks = report.disks.iter();
+                let holders = disks.filter(|(_, it)| it.streams.contains(running.name.as_str()));
+                let pods = shards()
+                    .flat_map(|it| &it.replicas)
+                    .chain(holders.map(|it| it.0));
+                sets.extend(pods.map(PodName::stateful_set));
+                affected.push(running);
+            }
+        }
+        let more = report
+            .disks
+            .keys()
+            .filter(|pod| sets.contains(pod.stateful_set()));
+        let more: Vec<_> = more
+            .filter(|pod| !volumes.by_pod.contains_key(*pod))
+            .cloned()
+            .collect();
+        volumes.by_pod.extend(self.read_volumes(more).await.by_pod);
+        if volumes.by_pod.is_empty() || volumes.older_pod().is_some() {
+            affected.clear();
+        }
+        (Volumes::new(volumes.by_pod), affected)
+    }
+
+    /// `volumes` and `orphans` are those of the pool, if they were read.
     async fn reconcile_pool(
         &self,
         pool: &ShardPool,
-        streams: &[Running],
+        volumes: &Volumes,
+        orphans: &[(&StreamName, Incarnation<'_>)],
         report: &DiskReport,
         in_use: &HashSet<ShardUid>,
-        needs: &mut BTreeMap<String, (Reason, String)>,
     ) -> anyhow::Result<()> {
-        let disks = disks_of(report, &pool.name_any());
-        let answered: Vec<PodName> = disks.keys().copied().cloned().collect();
-        let to_delete = pool.annotations().get(labels::DELETE_LOGS);
-        let needs_look = |it: &Running| {
-            let stream = report.catalog_before.streams.get(&it.name);
-            let mut shards = stream.into_iter().flat_map(|stream| stream.shards.values());
-            it.is_broken || is_forced(&it.object) || shards.any(|it| lacks_majority(it, &disks))
-        };
-        if to_delete.is_none()
-            && disks.values().all(|disk| disk.shards.is_subset(in_use))
-            && !streams.iter().any(needs_look)
-        {
+        if !has_unused_logs(pool, report, in_use) {
+            let answered = disks_of(report, &pool.name_any()).into_keys();
+            let answered: Vec<_> = answered.cloned().collect();
             return self.list_orphans(pool, &[], &answered).await;
         }
-        let volumes = self.read_volumes(answered).await;
         if volumes.by_pod.is_empty() || volumes.older_pod().is_some() {
             return Ok(());
         }
-        let unused = volumes.logs().filter(|log| !in_use.contains(&log.uid));
-        let unused: HashSet<_> = unused.map(|log| &log.stream).collect();
-        let affected: Vec<_> = streams
-            .iter()
-            .filter(|it| unused.contains(&it.name) || needs_look(it))
-            .collect();
-        for running in affected {
-            let name = running.object.name_any();
-            let need = self.reconcile_stream(running, &volumes).await;
-            let need = need.unwrap_or_else(|failure| {
-                warn!(stream = name, %failure, "recovery of stream failed, retrying");
-                Some((
-                    Reason::Refused,
-                    format!("the recovery has failed, and is retried: {failure}"),
-                ))
-            });
-            needs.extend(need.map(|need| (name, need)));
-        }
-        // Read after the volumes: a shard has its object before it has a log.
-        let (in_use, origins) = (self.catalog.shards_in_use(), self.catalog.shard_origins());
-        let orphans = orphans(&volumes, &in_use, &origins);
-        for running in streams {
-            if let Some(text) = earlier_records(running, &orphans, &volumes, &pool.name_any()) {
-                let need = needs.entry(running.object.name_any());
-                need.or_insert((Reason::OrphanedLogs, text));
-            }
-        }
         let answered: Vec<PodName> = volumes.by_pod.keys().cloned().collect();
-        match to_delete {
-            Some(id) => self.delete_orphans(pool, id, &orphans, &answered).await,
-            None => self.list_orphans(pool, &orphans, &answered).await,
+        match pool.annotations().get(labels::DELETE_LOGS) {
+            Some(id) => self.delete_orphans(pool, id, orphans, &answered).await,
+            None => self.list_orphans(pool, orphans, &answered).await,
         }
     }
 
@@ -309,8 +338,21 @@ fn is_stuck(stream: &Stream) -> bool {
             && shards.any(|it| it.status == ShardStatus::Sealing))
 }
 
+/// A new disk can have an empty log of the shard, which the last voter has asked it to create.
+fn has_lost_data(object: &DataStream) -> bool {
+    let status = object.status.as_ref();
+    status.is_some_and(|it| holds(&it.conditions, ConditionType::DataLost))
+}
+
+/// Also true while logs are to be deleted.
+fn has_unused_logs(pool: &ShardPool, report: &DiskReport, in_use: &HashSet<ShardUid>) -> bool {
+    let disks = disks_of(report, &pool.name_any());
+    pool.annotations().contains_key(labels::DELETE_LOGS)
+        || disks.values().any(|disk| !disk.shards.is_subset(in_use))
+}
+
 /// Whether half of the assigned pods answer without the log. That is also so while replicas are added.
-fn lacks_majority(shard: &Shard, disks: &BTreeMap<&PodName, &Disk>) -> bool {
+fn lacks_majority(shard: &Shard, disks: &BTreeMap<PodName, Disk>) -> bool {
     let assigned = shard.replicas.iter().filter_map(|pod| disks.get(pod));
     let without = assigned.filter(|disk| !disk.shards.contains(&shard.uid));
     shard.replicas.len() > 1 && without.count() * 2 >= shard.replicas.len()
@@ -321,7 +363,7 @@ fn earlier_records(
     running: &Running,
     orphans: &[(&StreamName, Incarnation<'_>)],
     volumes: &Volumes,
-    pool: &str,
+    pools: &[ShardPool],
 ) -> Option<String> {
     let (_, found) = orphans.iter().rfind(|(name, found)| {
         **name == running.name
@@ -335,6 +377,6 @@ fn earlier_records(
     Some(format!(
         "the volumes have records of another stream with this name, which this one does not serve. To get them instead of its own, \
          delete this DataStream with deletionPolicy Delete and create it again. To delete them: {}",
-        delete_command(pool, found.uid)
+        delete_command(found, pools)
     ))
 }

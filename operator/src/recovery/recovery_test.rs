@@ -11,7 +11,8 @@ use anabranch_domain::catalog::{
 use anabranch_domain::quota::Limits;
 use anabranch_domain::reshard::next_operations;
 use anabranch_domain::{
-    HashKey, PodName, ReplicaId, ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Timestamp,
+    HashKey, PodName, ReplicaId, SequenceNumber, ShardId, ShardPhase, ShardUid, StreamName,
+    StreamUid, Timestamp,
 };
 use anabranch_shard_api::{CatalogEntry, ShardSummary, StoredLog, StoredLogs};
 use proptest::prelude::*;
@@ -223,7 +224,27 @@ fn rebuilt_at(objects: &[Shard], logs: &[StoredLog], horizon: Timestamp) -> Resu
         deleted: &HashSet::new(),
         horizon,
         accepts_minority: false,
+        numbers: &[],
+        accepts_estimates: true,
     })
+}
+
+/// Without the user's consent to other sequence numbers.
+fn rebuilt_exactly(
+    objects: &[Shard],
+    logs: &[StoredLog],
+    numbers: &[SequenceNumber],
+) -> Result<Vec<String>, Gap> {
+    let lineage = rebuild(Sources {
+        objects,
+        logs: &logs.iter().collect::<Vec<_>>(),
+        deleted: &HashSet::new(),
+        horizon: Timestamp::EPOCH,
+        accepts_minority: false,
+        numbers,
+        accepts_estimates: false,
+    });
+    lineage.map(|it| listed(&it.shards[1..]))
 }
 
 fn rebuilt(objects: &[Shard], logs: &[StoredLog]) -> Result<Lineage, Gap> {
@@ -292,6 +313,65 @@ fn a_split_into_sixteen_comes_back_and_says_which_times_are_estimated() {
         log.activated_at = Some(history.now);
     }
     assert_eq!(shards(&logs), listed(&history.objects()[1..]));
+}
+
+#[test]
+fn records_of_an_earlier_release_never_get_other_numbers_unasked() {
+    let mut history = History::new(1, 1);
+    history.toggle([MIDDLE]);
+    let (objects, mut logs) = (history.objects(), history.logs(false));
+    // The catalog opened the children in a later second than the logs show.
+    for log in logs.iter_mut().filter(|log| !log.is_child) {
+        log.summary.last_arrival = history.now.minus(Duration::from_secs(1));
+    }
+    let (same, unknown) = (Ok(listed(&objects[1..])), Err(Gap::UnknownTime(id(1), 2)));
+    assert_eq!(rebuilt_exactly(&[], &logs, &[]), unknown);
+
+    let of_sibling = objects[2].starting_sequence_number();
+    assert_eq!(rebuilt_exactly(&[], &logs, &[of_sibling]), same);
+    for uid in [0, 2] {
+        let mut other = History::new(uid, 1);
+        other.toggle([MIDDLE]);
+        let number = other.objects()[1].starting_sequence_number();
+        assert_eq!(rebuilt_exactly(&[], &logs, &[number]), unknown);
+    }
+
+    let restored: Vec<_> = objects.iter().cloned().map(without_status).collect();
+    for log in logs.iter_mut().filter(|log| log.is_child) {
+        log.activated_at = Some(history.now.plus(Duration::from_secs(5)));
+    }
+    assert_eq!(
+        rebuilt_exactly(&restored, &logs, &[]),
+        same,
+        "a pod's clock was ahead"
+    );
+
+    for log in &mut logs {
+        log.summary.next_ordinal = 0;
+    }
+    assert!(
+        rebuilt_exactly(&[], &logs, &[]).is_ok(),
+        "no record has a number"
+    );
+}
+
+#[test]
+fn a_loss_names_the_open_shards_and_one_time_for_producers() {
+    let mut history = History::new(1, 1);
+    for _ in 0..4 {
+        history.toggle([MIDDLE]);
+    }
+    let left = volumes(&history.logs(true), &[0, 1, 2], &[1, 2]);
+    let text = describe(&lost_majorities(history.stream(), &left));
+    let time = anabranch_crds::Time::from_millis(history.now.as_millis()).expect("a time");
+    assert!(
+        text.starts_with("p-0 has the first 1 records of shardId-000000000006"),
+        "{text}"
+    );
+    assert!(
+        text.contains(&format!("Records from {time} on may be lost")),
+        "{text}"
+    );
 }
 
 #[test]

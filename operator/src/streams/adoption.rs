@@ -23,11 +23,11 @@ pub(super) enum Adoption {
     Refused(String),
 }
 
-/// Checks the retained shards for the `DataStream` object `object`, which describes the stream `stream` in `pool`.
+/// Checks the retained shards for the `DataStream` object `object`, which describes the stream `stream`. They may be in
+/// any pool.
 pub(super) fn check_adoption(
     object: &str,
     stream: &str,
-    pool: &str,
     retained: &[(RetainedShard, LogPresence)],
 ) -> Adoption {
     let Some((first, _)) = retained.first() else {
@@ -48,16 +48,6 @@ pub(super) fn check_adoption(
             format!(
                 "the records of a deleted DataStream with this name belong to stream {}: set streamName to {}",
                 shard.stream, shard.stream
-            )
-        } else if shard.pool != pool {
-            let spec = if shard.pool == shard.object {
-                "remove pool".to_owned()
-            } else {
-                format!("set pool to {}", shard.pool)
-            };
-            format!(
-                "the records of the deleted stream are in ShardPool {}: {spec}",
-                shard.pool
             )
         } else {
             continue;
@@ -124,12 +114,7 @@ mod tests {
 
     use super::*;
 
-    fn retained(
-        object: &str,
-        stream: &str,
-        pool: &str,
-        presence: LogPresence,
-    ) -> (RetainedShard, LogPresence) {
+    fn retained(object: &str, stream: &str, presence: LogPresence) -> (RetainedShard, LogPresence) {
         let shard = Shard {
             id: ShardId::new(0).expect("small"),
             uid: ShardUid::from_bits(1),
@@ -145,7 +130,6 @@ mod tests {
         let retained = RetainedShard {
             object: object.to_owned(),
             stream: stream.parse().expect("a name"),
-            pool: pool.to_owned(),
             shard,
         };
         (retained, presence)
@@ -153,10 +137,9 @@ mod tests {
 
     #[test]
     fn only_matching_records_are_adopted() {
-        for (object, stream, pool, presence, expected) in [
-            ("clicks", "clicks", "clicks", LogPresence::Present, None),
+        for (object, stream, presence, expected) in [
+            ("clicks", "clicks", LogPresence::Present, None),
             (
-                "clicks",
                 "clicks",
                 "clicks",
                 LogPresence::Unknown,
@@ -165,13 +148,11 @@ mod tests {
             (
                 "clicks",
                 "clicks",
-                "clicks",
                 LogPresence::Missing,
                 Some("missing on the volumes of their pods"),
             ),
             (
                 "old",
-                "clicks",
                 "clicks",
                 LogPresence::Present,
                 Some("a deleted DataStream with the name old: use that name"),
@@ -179,23 +160,12 @@ mod tests {
             (
                 "clicks",
                 "Clicks",
-                "clicks",
                 LogPresence::Present,
                 Some("set streamName to Clicks"),
             ),
-            (
-                "clicks",
-                "clicks",
-                "shared",
-                LogPresence::Present,
-                Some("set pool to shared"),
-            ),
         ] {
-            let shards = [retained(object, stream, pool, presence)];
-            match (
-                check_adoption("clicks", "clicks", "clicks", &shards),
-                expected,
-            ) {
+            let shards = [retained(object, stream, presence)];
+            match (check_adoption("clicks", "clicks", &shards), expected) {
                 (Adoption::Ready, None) => {}
                 (Adoption::Waiting(text) | Adoption::Refused(text), Some(expected)) => {
                     assert!(text.contains(expected), "{text}");
@@ -203,10 +173,10 @@ mod tests {
                 (adoption, expected) => panic!("{adoption:?} instead of {expected:?}"),
             }
         }
-        let own = [retained("clicks", "clicks", "clicks", LogPresence::Present)];
-        let Adoption::Refused(text) = check_adoption("clicks", "clicks", "shared", &own) else {
-            panic!("another pool does not fit");
+        let other = [retained("old", "clicks", LogPresence::Present)];
+        let Adoption::Refused(text) = check_adoption("clicks", "clicks", &other) else {
+            panic!("another name does not fit");
         };
-        assert!(text.contains("remove pool") && text.contains("kubectl delete shards -l"));
+        assert!(text.contains("kubectl delete shards -l"));
     }
 }

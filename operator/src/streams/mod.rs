@@ -7,6 +7,7 @@
 mod adoption;
 mod apply;
 mod internal_state;
+mod moving;
 mod observe;
 mod own_pool;
 mod plan;
@@ -14,6 +15,7 @@ mod reconcile;
 mod reconciled;
 mod status;
 
+pub use own_pool::HELM_RELEASE;
 pub use reconcile::{
     PlacementSpec, ReconciledStreams, StreamController, reconcile, write_statuses,
 };

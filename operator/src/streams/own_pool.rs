@@ -1,8 +1,9 @@
 //! The `ShardPool` of a stream that names no pool. It has the name of the `DataStream`, and the pods of its `podTemplate`.
 //!
 //! **Invariants.** A pool that was not created for the stream is never changed. Kubernetes deletes the pool with the
-//! stream only if nothing else uses it. Its volumes always stay.
+//! stream only if nothing else uses it. Its volumes then stay.
 
+use anabranch_crds::pod_template::PodTemplate;
 use anabranch_crds::{DataStream, ShardPool, ShardPoolSpec, labels};
 use kube::api::{ObjectMeta, Patch, PatchParams};
 use kube::{Resource as _, ResourceExt as _};
@@ -12,7 +13,7 @@ use super::reconcile::StreamController;
 
 const FIELD_MANAGER: &str = "anabranch-operator-streams";
 /// Earlier releases took over any pool with the stream's name, also that of the chart. It still has this annotation.
-const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+pub const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Why the pool was not applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +32,8 @@ pub(super) async fn apply_own_pool(
     is_shared: bool,
 ) -> anyhow::Result<Option<Refusal>> {
     let name = object.name_any();
-    let desired = own_pool(object, is_shared)?;
+    let pods = object.spec.pod_template.clone().unwrap_or_default();
+    let desired = own_pool(object, &pods, is_shared)?;
     if exists && !streams.apply_cache.is_due(&name, &desired, None) {
         return Ok(None);
     }
@@ -40,7 +42,9 @@ pub(super) async fn apply_own_pool(
         Some(found) if !is_created_for(&found.metadata, &name) => {
             return Ok(Some(Refusal::NameTaken));
         }
-        Some(found) if found.annotations().contains_key(HELM_RELEASE) => own_pool(object, true)?,
+        Some(found) if found.annotations().contains_key(HELM_RELEASE) => {
+            own_pool(object, &pods, true)?
+        }
         _ => desired.clone(),
     };
     let params = PatchParams::apply(FIELD_MANAGER).force();
@@ -56,16 +60,34 @@ pub(super) async fn apply_own_pool(
     }
 }
 
+/// Creates the pool for a stream that names another one, so that pods read its old claims. With their `size`, none is expanded.
+/// The pool is deleted once it is empty.
+pub(super) async fn reopen_own_pool(
+    streams: &StreamController,
+    object: &DataStream,
+    size: String,
+) -> anyhow::Result<()> {
+    let mut pods = PodTemplate::default();
+    pods.storage.size = size;
+    let (name, pool) = (object.name_any(), own_pool(object, &pods, false)?);
+    let api = kube::Api::<ShardPool>::namespaced(streams.client.clone(), &streams.namespace);
+    if api.get_metadata_opt(&name).await?.is_none() {
+        let params = PatchParams::apply(FIELD_MANAGER);
+        api.patch(&name, &params, &Patch::Apply(&pool)).await?;
+    }
+    Ok(())
+}
+
 /// By label, because a restore from a backup drops owner references.
 fn is_created_for(pool: &ObjectMeta, stream: &str) -> bool {
     let label = pool.labels.as_ref().and_then(|it| it.get(labels::STREAM));
     label.is_some_and(|it| it == stream)
 }
 
-fn own_pool(object: &DataStream, is_shared: bool) -> serde_json::Result<Value> {
+fn own_pool(object: &DataStream, pods: &PodTemplate, is_shared: bool) -> serde_json::Result<Value> {
     let name = object.name_any();
     let spec = ShardPoolSpec {
-        pods: object.spec.pod_template.clone().unwrap_or_default(),
+        pods: pods.clone(),
         ..ShardPoolSpec::default()
     };
     let mut pool = serde_json::to_value(ShardPool::new(&name, spec))?;

@@ -17,8 +17,9 @@ fn is_eligible(candidate: &Candidate) -> bool {
 /// overcommitted until replicas have moved. So a split never waits for a copy.
 pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
     let mut loads = PodLoads::of(pool);
-    let staying = pool.candidates.iter().take(pool.target_pods as usize);
-    let pods = u32::try_from(staying.filter(|it| is_eligible(it)).count()).unwrap_or(u32::MAX);
+    let staying = (0..pool.candidates.len()).filter(|index| pool.stays(*index));
+    let staying = staying.filter(|index| is_eligible(&pool.candidates[*index]));
+    let pods = u32::try_from(staying.count()).unwrap_or(u32::MAX);
     let existing = pool.shards.iter().filter(|it| !it.replicas.is_empty());
     let mut places = (pods.saturating_mul(pool.shards_per_pod))
         .saturating_sub(replicas_of(existing.clone().filter(|it| it.takes_place())));

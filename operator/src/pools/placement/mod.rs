@@ -16,11 +16,11 @@ mod pool;
 mod pool_size;
 
 pub use assign::{add_missing_replicas, assign_new_shards};
-pub use moves::{MoveCause, PlacementChange, plan_moves};
-pub use pool::{Candidate, Occupancy, PlacedShard, PodHealth, Pool, ShardStage, Volume};
+pub use moves::{MoveCause, PlacementChange, blocked_shards, plan_moves};
+pub use pool::{Candidate, Occupancy, PlacedShard, PodHealth, PodRole, Pool, ShardStage, Volume};
 pub use pool_size::{PoolLimits, Sizing, free_replicas, required_pods};
 
 #[cfg(test)]
 mod capacity_test;
 #[cfg(test)]
-mod moves_test;
+pub(super) mod moves_test;

@@ -11,7 +11,7 @@ use anabranch_domain::{PodName, ShardUid};
 
 use super::leaders::balance_leaders;
 use super::pod_loads::PodLoads;
-use super::pool::{Candidate, PlacedShard, PodHealth, Pool, ShardStage};
+use super::pool::{Candidate, PlacedShard, PodHealth, PodRole, Pool, ShardStage};
 
 /// Shards of a pool that move at the same time. A pod receives one shard at a time.
 const CONCURRENT_MOVES: usize = 4;
@@ -20,7 +20,7 @@ const CONCURRENT_MOVES: usize = 4;
 pub enum MoveCause {
     /// A pod is lost.
     Replace,
-    /// The pool shrinks, and a pod will be removed.
+    /// A pod will be removed, gets another volume, or belongs to the pool that the stream leaves.
     Drain,
     /// Pods have different loads, or replicas share a node or zone.
     Balance,
@@ -93,15 +93,65 @@ impl<'a> ActiveMoves<'a> {
 
     /// Reserves the best pod for another replica of a shard that is on `on`.
     fn target(&mut self, shard: &PlacedShard, on: &[usize]) -> Option<usize> {
-        let is_free = |candidate: &Candidate| {
-            let index = candidate.pod.ordinal() as usize;
-            candidate.health == PodHealth::Up && !self.receiving.contains(&index)
-        };
-        let target = self.loads.best_target(shard, on, is_free)?;
+        let target = self.loads.best_target(shard, on, |it| self.is_free(it))?;
+        Some(self.reserve(shard, target))
+    }
+
+    fn is_free(&self, candidate: &Candidate) -> bool {
+        let index = candidate.pod.ordinal() as usize;
+        candidate.health == PodHealth::Up && !self.receiving.contains(&index)
+    }
+
+    fn reserve(&mut self, shard: &PlacedShard, target: usize) -> usize {
         self.loads.add(target, shard, false);
         self.receiving.insert(target);
-        Some(target)
+        target
     }
+}
+
+fn is_on(pool: &Pool, on: &[usize], role: PodRole) -> bool {
+    on.iter().any(|it| pool.candidates[*it].role == role)
+}
+
+/// Whether a shard that is on `on` has to leave another pool, or a volume that is replaced.
+fn is_relocated(pool: &Pool, on: &[usize]) -> bool {
+    is_on(pool, on, PodRole::Foreign) || is_on(pool, on, PodRole::Leaving)
+}
+
+/// The next pod for such a shard. Never a full one: the new volumes may be smaller than the old ones.
+fn relocation_target(
+    pool: &Pool,
+    loads: &PodLoads<'_>,
+    shard: &PlacedShard,
+    is_free: impl Fn(&Candidate) -> bool,
+) -> Option<usize> {
+    let mut on = pool.indexes_of(&shard.replicas);
+    let is_foreign = is_on(pool, &on, PodRole::Foreign);
+    on.retain(|it| pool.stays(*it));
+    let has_room =
+        |it: &Candidate| it.health != PodHealth::Lost && !loads.is_full(it.pod.ordinal() as usize);
+    if is_foreign {
+        return loads.best_target(shard, &on, |it| has_room(it) && is_free(it));
+    }
+    // An outdated volume would need a second copy. Places do not count: the emptied pod brings its own back.
+    let is_new = |it: &Candidate| it.role == PodRole::Stays && has_room(it);
+    let has_new = loads.best_pod(shard, &on, is_new).is_some();
+    loads.best_pod(shard, &on, |it| {
+        is_free(it) && if has_new { is_new(it) } else { has_room(it) }
+    })
+}
+
+/// Number of shards that have to leave another pool or a replaced volume, and for which no pod has room.
+pub fn blocked_shards(pool: &Pool) -> usize {
+    let loads = PodLoads::of(pool);
+    let waiting = pool.shards.iter().filter(|it| {
+        it.stage == ShardStage::Serving
+            && it.is_stable()
+            && is_relocated(pool, &pool.indexes_of(&it.replicas))
+    });
+    waiting
+        .filter(|it| relocation_target(pool, &loads, it, |_| true).is_none())
+        .count()
 }
 
 /// Removes replicas of a shard that has more than its replication factor. It removes those on lost pods first, then
@@ -202,7 +252,7 @@ fn replace(
     })
 }
 
-/// Adds a pod to a shard on a pod that will be removed.
+/// Adds a pod to a shard on a pod that does not stay.
 fn drain(
     pool: &Pool,
     active: &mut ActiveMoves<'_>,
@@ -217,9 +267,14 @@ fn drain(
     if !is_leaving || !are_up || active.moving_shards >= CONCURRENT_MOVES {
         return None;
     }
-    let remaining_pods: Vec<_> = on.iter().copied().filter(|it| pool.stays(*it)).collect();
-    // The node and zone of the pod that will be removed do not matter.
-    let target = active.target(shard, &remaining_pods)?;
+    let target = if is_relocated(pool, &on) {
+        let target = relocation_target(pool, &active.loads, shard, |it| active.is_free(it))?;
+        active.reserve(shard, target)
+    } else {
+        // The node and zone of the pod that will be removed do not matter.
+        let remaining_pods: Vec<_> = on.iter().copied().filter(|it| pool.stays(*it)).collect();
+        active.target(shard, &remaining_pods)?
+    };
     active.moving_shards += 1;
     Some(with_replica_on(pool, shard, target, MoveCause::Drain))
 }

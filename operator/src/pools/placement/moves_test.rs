@@ -11,7 +11,7 @@ pub(super) fn pod(ordinal: u32) -> PodName {
     format!("p-{ordinal}").parse().expect("a pod's name")
 }
 
-pub(super) fn shard_on(uid: u128, on: &[u32], factor: u32) -> PlacedShard {
+pub(crate) fn shard_on(uid: u128, on: &[u32], factor: u32) -> PlacedShard {
     let replicas: Vec<_> = on.iter().map(|ordinal| pod(*ordinal)).collect();
     PlacedShard {
         shard: ShardUid::from_bits(uid),
@@ -38,6 +38,7 @@ pub(super) fn candidates(count: u32) -> Vec<Candidate> {
         health: PodHealth::Up,
         may_have_logs: false,
         volume: None,
+        role: PodRole::Stays,
     };
     (0..count).map(candidate).collect()
 }

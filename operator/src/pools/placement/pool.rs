@@ -34,6 +34,18 @@ impl Volume {
     }
 }
 
+/// Whether a pod keeps its replicas, apart from the size of the pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PodRole {
+    Stays,
+    /// Its volume is replaced later.
+    Outdated,
+    /// Its volume is replaced as soon as it is empty.
+    Leaving,
+    /// It belongs to another pool, from which a stream moves to this one.
+    Foreign,
+}
+
 /// A pod that exists, or that the pool could create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
@@ -47,6 +59,7 @@ pub struct Candidate {
     pub may_have_logs: bool,
     /// `None` if the pod does not answer.
     pub volume: Option<Volume>,
+    pub role: PodRole,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +68,8 @@ pub enum ShardStage {
     Creating,
     /// The stream accepts requests.
     Serving,
-    /// No process serves the shard: its stream was deleted with its records retained, or is being deleted or adopted.
+    /// The pool does not move the shard: its stream was deleted with its records retained, is being deleted or adopted, or
+    /// moves to another pool.
     Retained,
 }
 
@@ -130,7 +144,7 @@ pub(super) fn replicas_of<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
     pub shards: Vec<PlacedShard>,
-    /// By ordinal.
+    /// The pool's own pods by ordinal, then the foreign ones.
     pub candidates: Vec<Candidate>,
     /// Pods with this ordinal or a higher one will be removed, and receive no replicas.
     pub target_pods: u32,
@@ -139,11 +153,13 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// The pod's index in `candidates`. `None` for a pod of another pool.
+    /// The pod's index in `candidates`. `None` for a pod of another pool that is not among them.
     pub(super) fn index_of(&self, pod: &PodName) -> Option<usize> {
         let index = pod.ordinal() as usize;
-        let candidate = self.candidates.get(index)?;
-        (candidate.pod == *pod).then_some(index)
+        if self.candidates.get(index).is_some_and(|it| it.pod == *pod) {
+            return Some(index);
+        }
+        self.candidates.iter().rposition(|it| it.pod == *pod)
     }
 
     pub(super) fn indexes_of(&self, pods: &[PodName]) -> Vec<usize> {
@@ -155,9 +171,10 @@ impl Pool {
         index.is_some_and(|index| self.candidates[index].health == health)
     }
 
-    /// Whether the pod is not going to be removed.
+    /// Whether the pod may have replicas.
     pub(super) fn stays(&self, index: usize) -> bool {
-        index < self.target_pods as usize
+        let role = self.candidates[index].role;
+        index < self.target_pods as usize && matches!(role, PodRole::Stays | PodRole::Outdated)
     }
 
     /// Number of replicas on pods that will be removed, and on lost pods.

@@ -1,0 +1,154 @@
+//! Annotates and deletes the claims of a pool. [`super::replacement`] decides which.
+
+use anabranch_crds::shard_pool::set_name;
+use anabranch_crds::{ShardPool, labels};
+use anabranch_domain::PodName;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
+use kube::{Resource as _, ResourceExt as _};
+use serde_json::{Value, json};
+use tracing::{info, warn};
+
+use super::claims::{has_volume, pod_of_claim, streams_patch};
+use super::observe::ObservedPool;
+use super::plan::Plan;
+use super::reconcile::PoolController;
+use super::replacement::{claim_of, claims_to_mark, class_of, desired_class};
+use crate::disks::DiskReport;
+use crate::events::{EventMessage, Severity};
+
+impl PoolController {
+    /// Lists on each claim the streams that its volume has logs of. The list outlasts the pod and the pool.
+    pub(super) async fn list_streams(&self, observed: &ObservedPool, report: &DiskReport) {
+        let set = set_name(&observed.pool.name_any());
+        for claim in &observed.claims {
+            let disk = pod_of_claim(claim, &set).and_then(|pod| report.disks.get(&pod));
+            // The answer for a claim that is not bound yet is that of an earlier volume.
+            let is_bound =
+                claim.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Bound");
+            let patch = disk.and_then(|disk| streams_patch(claim, &disk.streams));
+            if let Some(patch) = patch.filter(|_| is_bound && has_volume(claim))
+                && let Err(failure) = self.patch_claim(&claim.name_any(), patch).await
+            {
+                warn!(claim = claim.name_any(), %failure, "streams not listed on claim, retrying");
+            }
+        }
+    }
+
+    /// Marks the claims that a changed storage class replaces.
+    pub(super) async fn mark_claims(&self, observed: &ObservedPool) -> kube::Result<()> {
+        for claim in claims_to_mark(observed) {
+            self.mark(&claim, desired_class(observed)).await?;
+        }
+        Ok(())
+    }
+
+    async fn mark(&self, claim: &str, class: &str) -> kube::Result<()> {
+        let annotations = json!({ labels::REPLACE_VOLUME: class });
+        let patch = json!({ "metadata": { "annotations": annotations } });
+        self.patch_claim(claim, patch).await
+    }
+
+    async fn patch_claim(&self, name: &str, patch: Value) -> kube::Result<()> {
+        let (claims, params) = (self.api::<PersistentVolumeClaim>(), PatchParams::default());
+        let patched = claims.patch(name, &params, &Patch::Merge(patch)).await;
+        is_done(patched).map(drop)
+    }
+
+    /// Deletes the emptied volumes of `plan`, and the pool if it is retired.
+    pub(super) async fn remove_volumes(
+        &self,
+        observed: &ObservedPool,
+        plan: &Plan,
+    ) -> kube::Result<()> {
+        for pod in &plan.replacement.discarded {
+            let found = observed
+                .pods
+                .iter()
+                .find(|it| it.name_any() == pod.as_str());
+            // Kubernetes keeps a claim until its pod is gone, and then creates both again.
+            if self.delete_claim(observed, pod).await?
+                && let Some(found) = found.filter(|it| it.metadata.deletion_timestamp.is_none())
+            {
+                let params = only(found.uid(), None);
+                is_done(self.api::<Pod>().delete(pod.as_str(), &params).await)?;
+            }
+        }
+        let (pool, pools) = (&observed.pool, self.api::<ShardPool>());
+        if let Some(pods) = &plan.retired_pods {
+            for pod in pods {
+                if !self.delete_claim(observed, pod).await? {
+                    return Ok(());
+                }
+            }
+            is_done(
+                pools
+                    .delete(&pool.name_any(), &only(pool.uid(), None))
+                    .await,
+            )?;
+            info!(
+                pool = pool.name_any(),
+                "deleted the pool that its stream has left"
+            );
+        } else if observed.has_owner_left && !observed.is_retiring() {
+            // Other streams use it, so it must outlast its owner.
+            let patch = Patch::Merge(json!({ "metadata": { "ownerReferences": null } }));
+            let params = PatchParams::default();
+            is_done(pools.patch(&pool.name_any(), &params, &patch).await)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the claim is deleted. Asks the pod again, because the plan is based on an older answer.
+    async fn delete_claim(&self, observed: &ObservedPool, pod: &PodName) -> kube::Result<bool> {
+        let Some(claim) = claim_of(observed, pod) else {
+            return Ok(false);
+        };
+        if claim.metadata.deletion_timestamp.is_some() {
+            return Ok(true);
+        }
+        let name = claim.name_any();
+        let params = if has_volume(claim) {
+            let disk = self.remote.disk(pod).await;
+            if !disk.is_ok_and(|disk| disk.shards.is_empty()) {
+                return Ok(false);
+            }
+            // The mark keeps replicas away from the pod for as long as the deletion takes.
+            if !claim.annotations().contains_key(labels::REPLACE_VOLUME) {
+                self.mark(&name, class_of(claim)).await?;
+            }
+            only(claim.uid(), None)
+        } else {
+            // It may have got a volume since it was read.
+            only(claim.uid(), claim.resource_version())
+        };
+        let claims = self.api::<PersistentVolumeClaim>();
+        let is_deleted = is_done(claims.delete(&name, &params).await)?;
+        if is_deleted {
+            let message = EventMessage {
+                severity: Severity::Normal,
+                reason: "VolumeDeleted".to_owned(),
+                action: "Delete".to_owned(),
+                text: format!("deleted the claim {name}, which has no logs"),
+            };
+            self.events.emit(&observed.pool.object_ref(&()), message);
+        }
+        Ok(is_deleted)
+    }
+}
+
+fn only(uid: Option<String>, resource_version: Option<String>) -> DeleteParams {
+    DeleteParams::default().preconditions(Preconditions {
+        resource_version,
+        uid,
+    })
+}
+
+/// False if the object is gone or has changed. The next reconcile decides again.
+fn is_done<T>(result: kube::Result<T>) -> kube::Result<bool> {
+    match result {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(false),
+        Err(failure) => Err(failure),
+    }
+}

@@ -1,0 +1,327 @@
+//! Runs the plans of pools against a model of Kubernetes and of the shards, until replicas and volumes have moved.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anabranch_crds::{ShardPool, ShardPoolSpec, labels};
+use anabranch_domain::PodName;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::candidates::foreign_candidates;
+use super::claims::fixture::{made_by_hand, provisioned};
+use super::observe::ObservedPool;
+use super::placement::moves_test::shard_on;
+use super::placement::{Candidate, PlacedShard, PodHealth, PodRole, ShardStage, Volume};
+use super::plan::{Plan, candidate_count, current_pods, plan};
+use super::replacement::{claim_of, claims_to_mark, class_of, desired_class};
+
+/// No volume of this class is ever provisioned.
+const UNKNOWN_CLASS: &str = "typo";
+
+fn pod(pool: &str, ordinal: u32) -> PodName {
+    format!("{pool}-shards-{ordinal}").parse().expect("a name")
+}
+
+fn set(pods: u32, class: &str) -> StatefulSet {
+    let claim = json!({ "spec": { "storageClassName": class } });
+    let spec = json!({ "replicas": pods, "selector": {}, "template": {}, "volumeClaimTemplates": [claim] });
+    serde_json::from_value(json!({ "spec": spec })).expect("a set")
+}
+
+fn shard(uid: usize, pool: &str, pods: u32, factor: u32) -> PlacedShard {
+    let first = u32::try_from(uid).expect("small");
+    let replicas: Vec<_> = (0..factor)
+        .map(|it| pod(pool, (first + it) % pods))
+        .collect();
+    PlacedShard {
+        voters: replicas.clone(),
+        leader: replicas.first().cloned(),
+        replicas,
+        ..shard_on(uid as u128, &[0], factor)
+    }
+}
+
+/// One pool whose volumes have the class `slow`.
+struct Model {
+    observed: ObservedPool,
+    /// The pods of other pools.
+    others: Vec<Candidate>,
+    /// Pods with logs that no shard is assigned to.
+    with_orphans: BTreeSet<PodName>,
+    volumes: BTreeMap<PodName, Volume>,
+    deleted_claims: usize,
+}
+
+impl Model {
+    fn new(pods: u32, shards: Vec<PlacedShard>) -> Self {
+        let mut spec = ShardPoolSpec {
+            replicas: Some(pods),
+            ..ShardPoolSpec::default()
+        };
+        spec.pods.storage.storage_class_name = Some("slow".to_owned());
+        let claims = (0..pods).map(|it| provisioned(pod("p", it).as_str()));
+        Self {
+            observed: ObservedPool {
+                pool: ShardPool::new("p", spec),
+                set: Some(set(pods, "slow")),
+                claims: claims.collect(),
+                pods: Vec::new(),
+                shards,
+                planned_replicas: 0,
+                streams: 1,
+                is_named: true,
+                has_owner_left: false,
+            },
+            others: (0..5).map(|it| up(pod("old", it))).collect(),
+            with_orphans: BTreeSet::new(),
+            volumes: BTreeMap::new(),
+            deleted_claims: 0,
+        }
+    }
+
+    fn set_class(&mut self, class: &str) {
+        self.observed.pool.spec.pods.storage.storage_class_name = Some(class.to_owned());
+        let marked = claims_to_mark(&self.observed);
+        for claim in self
+            .observed
+            .claims
+            .iter_mut()
+            .filter(|it| marked.contains(&it.name_any()))
+        {
+            claim
+                .annotations_mut()
+                .insert(labels::REPLACE_VOLUME.to_owned(), class.to_owned());
+        }
+        assert_eq!(
+            self.plan().replacement.discarded,
+            [],
+            "the set has the old class"
+        );
+        self.observed.set = Some(set(current_pods(&self.observed), class));
+    }
+
+    fn has_logs(&self, pod: &PodName) -> bool {
+        self.with_orphans.contains(pod)
+            || self
+                .observed
+                .shards
+                .iter()
+                .any(|it| it.voters.contains(pod))
+    }
+
+    fn plan(&self) -> Plan {
+        let observed = &self.observed;
+        let own = (0..candidate_count(observed)).map(|ordinal| {
+            let pod = pod("p", ordinal);
+            let has_volume =
+                claim_of(observed, &pod).is_some_and(|it| class_of(it) != UNKNOWN_CLASS);
+            let is_up = has_volume && ordinal < current_pods(observed);
+            Candidate {
+                health: if is_up {
+                    PodHealth::Up
+                } else {
+                    PodHealth::Unreachable
+                },
+                may_have_logs: self.has_logs(&pod),
+                volume: self.volumes.get(&pod).copied(),
+                ..up(pod)
+            }
+        });
+        let foreign = foreign_candidates("p-shards", &observed.shards, &self.others.iter());
+        plan(
+            observed,
+            own.chain(foreign).collect(),
+            Vec::new(),
+            false,
+            false,
+        )
+    }
+
+    /// Applies plans until nothing changes. Returns the last one.
+    fn settle(&mut self) -> Plan {
+        for _ in 0..1_000 {
+            let (plan, class) = (self.plan(), desired_class(&self.observed).to_owned());
+            let mut is_settled = plan.placements.is_empty()
+                && plan.replacement.discarded.is_empty()
+                && plan.pods == current_pods(&self.observed);
+            for (uid, pods) in &plan.placements {
+                let shard = self.observed.shards.iter_mut().find(|it| it.shard == *uid);
+                let shard = shard.expect("a shard of the pool");
+                let kept = pods.iter().filter(|pod| shard.voters.contains(pod));
+                assert!(kept.count() >= shard.factor as usize, "a copy comes first");
+                (shard.replicas, shard.voters) = (pods.clone(), pods.clone());
+                shard.leader = pods.first().cloned();
+            }
+            for pod in &plan.replacement.discarded {
+                assert!(!self.has_logs(pod), "{pod} is not empty");
+                self.observed
+                    .claims
+                    .retain(|it| it.name_any() != format!("data-{pod}"));
+                self.deleted_claims += 1;
+            }
+            for ordinal in plan.pods..current_pods(&self.observed) {
+                assert!(!self.has_logs(&pod("p", ordinal)), "a pod with logs stays");
+            }
+            self.observed.set = Some(set(plan.pods, &class));
+            for pod in (0..plan.pods).map(|it| pod("p", it)) {
+                if claim_of(&self.observed, &pod).is_none() {
+                    self.observed.claims.push(claim_with_class(&pod, &class));
+                    is_settled = false;
+                }
+            }
+            if is_settled {
+                return plan;
+            }
+        }
+        panic!("the moves do not end");
+    }
+
+    fn classes(&self) -> BTreeSet<&str> {
+        self.observed.claims.iter().map(class_of).collect()
+    }
+}
+
+fn up(pod: PodName) -> Candidate {
+    Candidate {
+        node: Some(pod.to_string()),
+        zone: None,
+        health: PodHealth::Up,
+        may_have_logs: false,
+        volume: None,
+        role: PodRole::Stays,
+        pod,
+    }
+}
+
+fn claim_with_class(pod: &PodName, class: &str) -> PersistentVolumeClaim {
+    let mut claim = provisioned(pod.as_str());
+    let spec = claim.spec.as_mut().expect("a spec");
+    spec.storage_class_name = Some(class.to_owned());
+    spec.volume_name.take_if(|_| class == UNKNOWN_CLASS);
+    claim
+}
+
+fn shards(factors: &[u32], pool: &str, pods: u32) -> Vec<PlacedShard> {
+    let factors = factors.iter().enumerate();
+    factors
+        .map(|(uid, factor)| shard(uid, pool, pods, *factor))
+        .collect()
+}
+
+fn factors() -> impl Strategy<Value = Vec<u32>> {
+    prop::collection::vec(prop::sample::select(vec![1, 3]), 1..12)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+
+    #[test]
+    fn a_stream_arrives_from_another_pool(factors in factors(), from in 3_u32..6, to in 3_u32..6) {
+        let mut model = Model::new(to, shards(&factors, "old", from));
+        prop_assert_eq!(model.settle().pods, to);
+        for shard in &model.observed.shards {
+            prop_assert_eq!(shard.voters.len(), shard.factor as usize);
+            prop_assert!(shard.voters.iter().all(|pod| pod.stateful_set() == "p-shards"));
+        }
+    }
+
+    #[test]
+    fn each_volume_is_replaced_once_and_the_pool_keeps_its_size(factors in factors(), pods in 3_u32..6) {
+        let mut model = Model::new(pods, shards(&factors, "p", pods));
+        model.set_class("fast");
+        let last = model.settle();
+        prop_assert_eq!((last.pods, last.replacement.progress), (pods, None));
+        prop_assert_eq!(model.classes(), BTreeSet::from(["fast"]));
+        prop_assert_eq!(model.deleted_claims, pods as usize);
+    }
+}
+
+#[test]
+fn a_class_without_volumes_deletes_nothing_and_can_be_reverted() {
+    let mut model = Model::new(3, shards(&[3, 1], "p", 3));
+    model.set_class(UNKNOWN_CLASS);
+    let progress = model.settle().replacement.progress.expect("it waits");
+    assert!(
+        progress.contains("waiting for pod p-shards-3"),
+        "{progress}"
+    );
+    assert_eq!(model.deleted_claims, 0);
+    model.observed.shards.push(shard_on(9, &[], 3));
+    let (_, assigned) = &model.plan().placements[0];
+    assert!(!assigned.contains(&pod("p", 3)), "new shards still start");
+    model.observed.shards.pop();
+
+    model.set_class("slow");
+    assert_eq!(model.settle().pods, 3);
+    assert_eq!(
+        (model.classes(), model.deleted_claims),
+        (["slow"].into(), 1)
+    );
+}
+
+#[test]
+fn a_claim_with_another_class_stays_unless_the_class_changes() {
+    let mut model = Model::new(3, shards(&[3], "p", 3));
+    model.observed.claims[0] = claim_with_class(&pod("p", 0), "restored");
+    model.set_class("slow");
+    assert_eq!((model.settle().pods, model.deleted_claims), (3, 0));
+}
+
+#[test]
+fn a_volume_with_orphaned_logs_is_not_replaced() {
+    let mut model = Model::new(1, shards(&[1], "p", 1));
+    model.with_orphans.insert(pod("p", 0));
+    model.set_class("fast");
+    let progress = model.settle().replacement.progress.expect("it waits");
+    assert!(progress.contains("status.orphanedLogs"), "{progress}");
+    assert_eq!(model.deleted_claims, 0);
+}
+
+#[test]
+fn a_move_waits_for_room_and_says_so() {
+    let mut small = Model::new(1, shards(&[3], "old", 3));
+    assert_eq!(small.settle().moves.blocked_shards, 1);
+    let mut full = Model::new(1, shards(&[1], "old", 1));
+    let (used_bytes, free_bytes) = (9, 1);
+    full.volumes.insert(
+        pod("p", 0),
+        Volume {
+            used_bytes,
+            free_bytes,
+        },
+    );
+    assert_eq!(full.settle().moves.blocked_shards, 1);
+    assert_eq!(full.observed.shards[0].voters, [pod("old", 0)]);
+}
+
+#[test]
+fn a_pool_that_its_stream_has_left_is_deleted_only_if_every_volume_is_empty() {
+    let mut departing = shard(0, "p", 1, 1);
+    departing.stage = ShardStage::Retained;
+    let mut model = Model::new(1, vec![departing]);
+    (model.observed.has_owner_left, model.observed.is_named) = (true, false);
+    model.observed.claims.push(provisioned("p-shards-1"));
+    assert_eq!(model.settle().retired_pods, None);
+    model.observed.shards.clear();
+    model.with_orphans.insert(pod("p", 1));
+    assert_eq!(model.settle().retired_pods, None);
+    model.with_orphans.clear();
+    assert_eq!(
+        model.settle().retired_pods,
+        Some(vec![pod("p", 0), pod("p", 1)])
+    );
+    model.observed.is_named = true;
+    assert_eq!(model.plan().retired_pods, None, "another stream names it");
+}
+
+#[test]
+fn a_running_pool_starts_a_pod_for_a_restored_claim() {
+    let mut model = Model::new(1, shards(&[1], "p", 1));
+    model.observed.claims.push(provisioned("p-shards-5"));
+    assert_eq!(model.plan().pods, 1, "it has shrunk");
+    model.observed.claims.push(made_by_hand("p-shards-2"));
+    assert_eq!(model.plan().pods, 3);
+}

@@ -1,0 +1,211 @@
+//! Replaces the volumes of a pool by those of another storage class, and removes a pool that its stream has left (ADR 20).
+//! Pure.
+//!
+//! ```text
+//! mark the claims ─► add a pod ─► move the replicas off one pod ─► delete its claim and pod ─► next pod ─► shrink
+//! ```
+//!
+//! **Invariant:** a claim is deleted only if it has no volume, or if no shard is assigned to its pod and the pod answers
+//! without a log.
+
+use anabranch_crds::labels;
+use anabranch_crds::shard_pool::set_name;
+use anabranch_domain::PodName;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+
+use super::claims::{has_volume, pod_of_claim};
+use super::observe::ObservedPool;
+use super::placement::{Candidate, PodHealth, PodRole, ShardStage};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Replacement {
+    /// The pods that the pool needs meanwhile, with the one that takes the first replicas.
+    pub(super) pods: u32,
+    /// Pods to delete with their claims now.
+    pub(super) discarded: Vec<PodName>,
+    /// For the status. `None` if no volume is left to replace.
+    pub(super) progress: Option<String>,
+}
+
+/// Empty for the cluster's default class, whose name the operator cannot read.
+pub(super) fn desired_class(observed: &ObservedPool) -> &str {
+    let storage = &observed.pool.spec.pods.storage;
+    storage.storage_class_name.as_deref().unwrap_or_default()
+}
+
+pub(super) fn class_of(claim: &PersistentVolumeClaim) -> &str {
+    let spec = claim.spec.as_ref();
+    let class = spec.and_then(|it| it.storage_class_name.as_deref());
+    class.unwrap_or_default()
+}
+
+fn template_class(set: &StatefulSet) -> &str {
+    let templates = set.spec.volume_claim_templates.as_ref();
+    templates.and_then(|it| it.first()).map_or("", class_of)
+}
+
+/// Whether new pods would get another class than the desired one.
+pub(super) fn is_class_changed(observed: &ObservedPool) -> bool {
+    let set = observed.set.as_ref();
+    set.is_some_and(|set| template_class(set) != desired_class(observed))
+}
+
+/// The claims that a change of the class affects. Without a change, a claim may have any class: a restore chooses its own.
+pub(super) fn claims_to_mark(observed: &ObservedPool) -> Vec<String> {
+    let (class, set) = (desired_class(observed), observed.set.as_ref());
+    let previous = set.map_or(class, template_class);
+    let is_affected = |claim: &&PersistentVolumeClaim| {
+        let is_other = match class {
+            "" => class_of(claim) == previous,
+            _ => class_of(claim) != class,
+        };
+        previous != class && is_other && !is_outdated(claim, class)
+    };
+    let affected = observed.claims.iter().filter(is_affected);
+    affected.map(PersistentVolumeClaim::name_any).collect()
+}
+
+/// Whether the claim is to be replaced by one of `class`, or the operator has deleted it.
+pub(super) fn is_outdated(claim: &PersistentVolumeClaim, class: &str) -> bool {
+    let mark = claim.annotations().get(labels::REPLACE_VOLUME);
+    mark.is_some_and(|mark| is_deleted(claim) || (mark == class && class_of(claim) != class))
+}
+
+fn is_deleted(claim: &PersistentVolumeClaim) -> bool {
+    claim.metadata.deletion_timestamp.is_some()
+}
+
+pub(super) fn claim_of<'a>(
+    observed: &'a ObservedPool,
+    pod: &PodName,
+) -> Option<&'a PersistentVolumeClaim> {
+    let name = format!("data-{pod}");
+    let mut claims = observed.claims.iter();
+    claims.find(|it| it.metadata.name.as_ref() == Some(&name))
+}
+
+fn replicas_on<'a>(
+    observed: &'a ObservedPool,
+    pod: &'a PodName,
+) -> impl Iterator<Item = ShardStage> + 'a {
+    let shards = observed.shards.iter();
+    let held = shards.filter(|it| it.replicas.contains(pod) || it.voters.contains(pod));
+    held.map(|it| it.stage)
+}
+
+fn is_empty(observed: &ObservedPool, candidate: &Candidate) -> bool {
+    !candidate.may_have_logs && replicas_on(observed, &candidate.pod).next().is_none()
+}
+
+/// Sets the role of the pool's `candidates`, of which `current_pods` exist.
+pub(super) fn plan_replacement(
+    observed: &ObservedPool,
+    candidates: &mut [Candidate],
+    current_pods: u32,
+) -> Replacement {
+    let class = desired_class(observed);
+    let mut plan = Replacement::default();
+    let mut outdated = Vec::new();
+    let mut last_with_logs = None;
+    for (index, candidate) in candidates.iter_mut().enumerate() {
+        let claim = claim_of(observed, &candidate.pod).filter(|it| is_outdated(it, class));
+        let Some(claim) = claim else {
+            continue;
+        };
+        candidate.role = if is_deleted(claim) {
+            PodRole::Leaving
+        } else {
+            PodRole::Outdated
+        };
+        let is_unbound = !is_deleted(claim) && !has_volume(claim);
+        let is_drained = candidate.health == PodHealth::Up && is_empty(observed, candidate);
+        if is_unbound || (is_deleted(claim) && is_drained) {
+            plan.discarded.push(candidate.pod.clone());
+        }
+        // The replicas of a lost pod are replaced anyway, and nothing can show that its volume is empty.
+        if !is_unbound && candidate.health != PodHealth::Lost && index < current_pods as usize {
+            outdated.push(index);
+            if !is_empty(observed, candidate) {
+                last_with_logs = Some(index);
+            }
+        }
+    }
+    if let Some(last) = last_with_logs {
+        let mut later = candidates[last + 1..].iter();
+        let spare = later.find(|it| it.health != PodHealth::Lost);
+        plan.pods = spare.map_or(0, |it| it.pod.ordinal() + 1);
+    }
+    if observed.set.is_none() || is_class_changed(observed) {
+        // The new claim would get the old class.
+        plan.discarded.clear();
+        let is_started = is_class_changed(observed)
+            || (!observed.pods.is_empty() && candidates.iter().any(|it| it.role != PodRole::Stays));
+        plan.progress =
+            is_started.then(|| "recreating the StatefulSet for another storage class".into());
+        return plan;
+    }
+    let next = outdated.iter().copied().min_by_key(|index| {
+        let candidate = &candidates[*index];
+        let is_deleted = candidate.role == PodRole::Leaving;
+        (!is_deleted, !is_empty(observed, candidate), *index)
+    });
+    let Some(next) = next else {
+        return plan;
+    };
+    // A class that provides no volumes must stop the replacement at its first pod.
+    let mut pods = candidates.iter().take(current_pods.max(plan.pods) as usize);
+    let awaited = pods.find(|it| it.health == PodHealth::Unreachable);
+    let step = if let Some(Candidate { pod, .. }) = awaited {
+        format!("waiting for pod {pod}: kubectl describe pod/{pod} pvc/data-{pod}")
+    } else {
+        let candidate = &mut candidates[next];
+        if candidate.role == PodRole::Outdated && is_empty(observed, candidate) {
+            plan.discarded.push(candidate.pod.clone());
+        }
+        candidate.role = PodRole::Leaving;
+        describe_step(observed, candidate)
+    };
+    let count = outdated.len();
+    plan.progress = Some(format!(
+        "{count} volumes still have the old storage class; {step}"
+    ));
+    plan
+}
+
+fn describe_step(observed: &ObservedPool, leaving: &Candidate) -> String {
+    let pod = &leaving.pod;
+    let movable = replicas_on(observed, pod).filter(|it| *it != ShardStage::Retained);
+    match movable.count() {
+        0 if is_empty(observed, leaving) => format!("replacing the volume of {pod}"),
+        0 => format!(
+            "waiting until {pod} has no logs. Those in status.orphanedLogs do not move: restore their streams, or delete them"
+        ),
+        count => format!("moving {count} replicas away from {pod}"),
+    }
+}
+
+/// The pods with a volume, if the pool's stream has left it and all of them are empty. The pool is then deleted with their
+/// claims.
+pub(super) fn retired_pods(
+    observed: &ObservedPool,
+    candidates: &[Candidate],
+) -> Option<Vec<PodName>> {
+    // The admission policy reads the status.
+    let is_in_use = observed
+        .pool
+        .status
+        .as_ref()
+        .is_some_and(|it| it.streams > 0);
+    if !observed.is_retiring() || !observed.shards.is_empty() || is_in_use {
+        return None;
+    }
+    let set = set_name(&observed.pool.name_any());
+    let claims = observed.claims.iter().filter(|it| has_volume(it));
+    let pods = claims.filter_map(|it| pod_of_claim(it, &set)).map(|pod| {
+        let candidate = candidates.iter().find(|it| it.pod == pod)?;
+        (candidate.health == PodHealth::Up && !candidate.may_have_logs).then_some(pod)
+    });
+    pods.collect()
+}

@@ -58,6 +58,12 @@ impl ApplyCache {
         Ok(true)
     }
 
+    /// Makes the next apply of the object due.
+    pub fn forget(&self, kind: &str, name: &str) {
+        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+        objects.remove(&format!("{kind} {name}"));
+    }
+
     /// Records that the object was applied.
     pub fn record(&self, name: &str, object: &Value, generation: Option<i64>) {
         let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);

@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::health::pods_with_replicas;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_shard_api::{Disk, KnownAddresses, RemoteShards};
+use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
 use tracing::debug;
 
@@ -36,6 +38,9 @@ pub struct DiskReport {
     pub finished_at: Instant,
 }
 
+/// The key ids with which each pod can encrypt. Pods with a default key, and those that do not tell, are missing.
+pub(crate) type KeyIds = BTreeMap<PodName, Vec<String>>;
+
 pub struct DiskMonitor {
     catalog: Arc<KubernetesCatalog>,
     remote: Arc<RemoteShards>,
@@ -43,6 +48,7 @@ pub struct DiskMonitor {
     request_lock: tokio::sync::Mutex<()>,
     latest: Mutex<Option<Arc<DiskReport>>>,
     rates: Mutex<WriteRates>,
+    key_ids: Mutex<Arc<KeyIds>>,
 }
 
 impl DiskMonitor {
@@ -58,15 +64,29 @@ impl DiskMonitor {
             request_lock: tokio::sync::Mutex::default(),
             latest: Mutex::default(),
             rates: Mutex::default(),
+            key_ids: Mutex::default(),
         }
     }
 
     /// Keeps the last report recent. Runs until dropped.
     pub async fn run(self: Arc<Self>) {
         loop {
-            self.refresh().await;
+            self.refresh_key_ids(&*self.refresh().await).await;
             tokio::time::sleep(REFRESH_INTERVAL).await;
         }
+    }
+
+    async fn refresh_key_ids(&self, report: &DiskReport) {
+        let mut requests = Vec::new();
+        for pod in report.disks.keys() {
+            requests.push(async move { Some((pod.clone(), self.remote.key_ids(pod).await?)) });
+        }
+        let answers = join_all(requests).await.into_iter().flatten().collect();
+        *self.key_ids.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(answers);
+    }
+
+    pub(crate) fn key_ids(&self) -> Arc<KeyIds> {
+        Arc::clone(&self.key_ids.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The last report, of any age. `None` before the first one.
@@ -94,11 +114,7 @@ impl DiskMonitor {
             return latest;
         }
         let catalog_before = self.catalog.snapshot();
-        let shards = catalog_before
-            .streams
-            .values()
-            .flat_map(|it| it.shards.values());
-        let assigned = shards.flat_map(|shard| shard.replicas.iter().cloned());
+        let assigned = pods_with_replicas(&catalog_before).cloned();
         // Includes pods without assigned replicas: their disks can have leftover logs.
         let pods: BTreeSet<PodName> = assigned.chain(self.addresses.pods()).collect();
         let age = self.rates().age(Instant::now());

@@ -3,14 +3,14 @@
 //! Such work fails for a moment whenever a pod restarts or a leader is elected. Only failures that last are reported.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A failure is reported after it has lasted this long, and forgotten when it has not recurred for this long. All work
-/// is retried more often.
+/// A failure is reported after it has lasted this long.
 const PERIOD: Duration = Duration::from_secs(15);
+/// A failure of work that is not tried again is forgotten after this time. One attempt can wait for several deadlines.
+const FORGET_AFTER: Duration = Duration::from_secs(90);
 
 #[derive(Debug)]
 struct Failure {
@@ -19,11 +19,24 @@ struct Failure {
     last: Instant,
 }
 
+impl Failure {
+    fn is_recent(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.last) < FORGET_AFTER
+    }
+}
+
 /// The stream's name, or `None` for work on all streams, and what the work is.
 type Key = (Option<String>, &'static str);
 
 #[derive(Debug, Default)]
-pub struct Failures(Mutex<BTreeMap<Key, Failure>>);
+struct State {
+    failures: BTreeMap<Key, Failure>,
+    /// When the failures that have ended were last removed.
+    pruned_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub struct Failures(Mutex<State>);
 
 impl Failures {
     /// Records that `work` has failed for a stream, or for all.
@@ -34,38 +47,49 @@ impl Failures {
         error: &dyn Display,
         now: Instant,
     ) {
-        let mut failures = self.recent(now);
+        let mut state = self.lock();
+        if state.pruned_at.is_none_or(|at| at + PERIOD <= now) {
+            state.failures.retain(|_, failure| failure.is_recent(now));
+            state.pruned_at = Some(now);
+        }
         let key = (stream.map(str::to_owned), work);
+        let known = state.failures.get(&key).filter(|it| it.is_recent(now));
         let failure = Failure {
             text: format!("{work} failed: {error}"),
-            first: failures.get(&key).map_or(now, |known| known.first),
+            first: known.map_or(now, |known| known.first),
             last: now,
         };
-        failures.insert(key, failure);
+        state.failures.insert(key, failure);
+    }
+
+    /// Records that `work` has succeeded or made progress.
+    pub fn end(&self, stream: Option<&str>, work: &'static str) {
+        self.lock()
+            .failures
+            .remove(&(stream.map(str::to_owned), work));
+    }
+
+    /// Records that `work` has succeeded for all streams for which it has not failed since `start`.
+    pub fn end_round(&self, work: &'static str, start: Instant) {
+        let failures = &mut self.lock().failures;
+        failures.retain(|(_, of), failure| *of != work || failure.last >= start);
     }
 
     /// The text of a failure that lasts, of this stream or of all.
     pub fn lasting(&self, stream: &str, now: Instant) -> Option<String> {
-        let failures = self.recent(now);
-        let mut failures = failures.iter();
-        let found = failures.find(|((of, _), failure)| {
-            of.as_deref().is_none_or(|of| of == stream)
-                && failure.last.saturating_duration_since(failure.first) >= PERIOD
-        });
+        let state = self.lock();
+        let of = |owner: Option<String>| {
+            let from = state.failures.range((owner.clone(), "")..);
+            from.take_while(move |((it, _), _)| *it == owner)
+        };
+        let mut failures = of(None).chain(of(Some(stream.to_owned())));
+        let found = failures.find(|(_, it)| it.is_recent(now) && it.first + PERIOD <= it.last);
         found.map(|(_, failure)| failure.text.clone())
     }
 
-    fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<Key, Failure>> {
-        let mut failures = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        failures.retain(|_, failure| now.saturating_duration_since(failure.last) < PERIOD);
-        failures
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The text of an error, followed by those of its sources.
-pub fn with_causes(error: &(dyn Error + 'static)) -> String {
-    let causes = anyhow::Chain::new(error).map(ToString::to_string);
-    causes.collect::<Vec<_>>().join(": ")
 }
 
 #[cfg(test)]
@@ -84,6 +108,27 @@ mod tests {
         let text = failures.lasting("orders", at(16));
         assert_eq!(text.as_deref(), Some("a reshard failed: timeout"));
         assert_eq!(failures.lasting("clicks", at(16)), None);
-        assert_eq!(failures.lasting("orders", at(30)), None, "it has ended");
+        assert_eq!(failures.lasting("orders", at(105)), None, "it has ended");
+        failures.record(Some("orders"), "a reshard", &"timeout", at(106));
+        assert_eq!(failures.lasting("orders", at(106)), None, "another one");
+    }
+
+    #[test]
+    fn slow_attempts_are_one_failure_and_a_success_ends_it_at_once() {
+        let (failures, start) = (Failures::default(), Instant::now());
+        let at = |second| start + Duration::from_secs(second);
+        for second in [0, 25] {
+            for stream in ["a", "b", "c"] {
+                failures.record(Some(stream), "a move", &"timeout", at(second));
+            }
+        }
+        let lasting = || ["a", "b", "c"].map(|it| failures.lasting(it, at(45)).is_some());
+        failures.end_round("other work", at(30));
+        assert_eq!(lasting(), [true; 3]);
+        failures.end(Some("a"), "a move");
+        assert_eq!(lasting(), [false, true, true]);
+        failures.record(Some("c"), "a move", &"timeout", at(40));
+        failures.end_round("a move", at(30));
+        assert_eq!(lasting(), [false, false, true]);
     }
 }

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anabranch_consumers::ConsumerMetrics;
+use anabranch_crds::DataStream;
+use anabranch_crds::condition::{Condition, ConditionStatus, ConditionType, find};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
 use crate::autoscaling::AutoscalingMetrics;
 use crate::health::HealthMetrics;
-use crate::pools::PoolMetrics;
+use crate::pools::{Conditions, PoolMetrics};
 
 /// The series of all managed namespaces, each with a `namespace` label.
 #[derive(Clone)]
@@ -21,7 +23,8 @@ pub struct Metrics {
 
 /// The series of one namespace. Dropping it removes them.
 pub struct NamespaceMetrics {
-    pub reconciles: IntCounter,
+    reconciles: IntCounter,
+    not_reconciled: IntGaugeVec,
     pub pipes: IntGauge,
     pub autoscaling: AutoscalingMetrics,
     pub consumers: ConsumerMetrics,
@@ -59,6 +62,12 @@ impl Metrics {
             "Reconciles of all streams and pools",
         )?;
         registry.register(Box::new(reconciles.clone()))?;
+        let not_reconciled = Opts::new(
+            "anabranch_operator_objects_not_reconciled",
+            "Streams and pools whose condition Reconciled is False",
+        );
+        let not_reconciled = IntGaugeVec::new(not_reconciled, &["kind"])?;
+        registry.register(Box::new(not_reconciled.clone()))?;
         let pipes = IntGauge::new(
             "anabranch_operator_pipes",
             "Pipes in the namespace, which need a worker",
@@ -66,6 +75,7 @@ impl Metrics {
         registry.register(Box::new(pipes.clone()))?;
         let metrics = NamespaceMetrics {
             reconciles,
+            not_reconciled,
             pipes,
             autoscaling: AutoscalingMetrics::register(&registry)?,
             consumers: ConsumerMetrics::register(&registry)?,
@@ -81,6 +91,23 @@ impl Metrics {
         namespaces.insert(namespace.to_owned(), registry);
         self.is_leader.with_label_values(&[namespace]).set(1);
         Ok(metrics)
+    }
+}
+
+impl NamespaceMetrics {
+    /// Records the end of a reconcile. `pools` is `None` if they could not be listed.
+    pub fn count_reconcile(&self, streams: &[DataStream], pools: Option<&Conditions>) {
+        let fails = |conditions: &[Condition]| {
+            let reconciled = find(conditions, ConditionType::Reconciled);
+            i64::from(reconciled.is_some_and(|it| it.status == ConditionStatus::False))
+        };
+        let gauge = |kind: &str| self.not_reconciled.with_label_values(&[kind]);
+        let statuses = streams.iter().filter_map(|it| it.status.as_ref());
+        gauge("DataStream").set(statuses.map(|it| fails(&it.conditions)).sum());
+        if let Some(pools) = pools {
+            gauge("ShardPool").set(pools.values().map(|it| fails(it)).sum());
+        }
+        self.reconciles.inc();
     }
 }
 

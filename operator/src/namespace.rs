@@ -10,6 +10,7 @@ use anabranch_catalog::autoscaler::ConsumerLags;
 use anabranch_catalog::{Catalog, Executor, Reconciler, StreamChange, stream_changes};
 use anabranch_catalog_kube::{
     CatalogConfig, KubernetesCatalog, NewStreamDefaults, Restored, Role, follow_pod_addresses,
+    with_causes,
 };
 use anabranch_consumers::{ConsumerLag, ConsumerMetrics, ConsumerMonitor, known_lags};
 use anabranch_domain::catalog::Snapshot;
@@ -21,7 +22,7 @@ use anabranch_shard_api::{
 };
 use kube::Resource as _;
 use prometheus::IntGauge;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tracing::warn;
@@ -32,12 +33,12 @@ use crate::autoscaling::{Autoscaling, Prometheus, StatusCache};
 use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
-use crate::failures::{Failures, with_causes};
+use crate::failures::Failures;
 use crate::health::{HealthMetrics, HealthMonitor, HealthPublisher};
 use crate::installations::Settings;
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, NamespaceMetrics};
 use crate::pipes::PipeController;
-use crate::pools::{self, PoolController};
+use crate::pools::{self, Conditions, PoolController};
 use crate::recovery::RecoveryController;
 use crate::removal::Removal;
 use crate::replicas::ReplicaController;
@@ -49,6 +50,10 @@ const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 const ROLLOUT_INTERVAL: Duration = Duration::from_secs(1);
 /// Changes within this time are reconciled together.
 const DEBOUNCE: Duration = Duration::from_millis(100);
+/// Interval between updates of the conditions on health while a reconcile lasts.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
+/// The work of the catalog's `Reconciler`, in the text of a failure.
+const STREAM_TASKS: &str = "creating, resharding or deleting shards";
 
 /// What the controllers of all namespaces share.
 pub struct Process {
@@ -63,6 +68,7 @@ pub struct Namespace {
     pub settings: Settings,
     /// Client certificate for connections to the shard pods. `None` without TLS between pods.
     pub tls: Option<InternalTls>,
+    pub failures: Arc<Failures>,
 }
 
 /// The tasks of one namespace. Dropping it cancels them.
@@ -155,14 +161,14 @@ impl Tasks {
 
     fn run_stream_tasks(&self, reconciler: Reconciler, failures: &Arc<Failures>) {
         let failures = Arc::clone(failures);
-        let reconciler = reconciler.on_failure(move |stream, error| {
-            let work = "creating, resharding or deleting shards";
-            failures.record(
-                Some(stream.as_str()),
-                work,
-                &with_causes(error),
-                Instant::now(),
-            );
+        let reconciler = reconciler.on_attempt(move |stream, error| {
+            let stream = Some(stream.as_str());
+            match error {
+                Some(error) => {
+                    failures.record(stream, STREAM_TASKS, &with_causes(error), Instant::now())
+                }
+                None => failures.end(stream, STREAM_TASKS),
+            }
         });
         self.spawn(reconciler.run(self.shutdown.clone()));
     }
@@ -217,7 +223,11 @@ impl Namespace {
         }
         let (events, send_events) =
             EventRecorder::new(client.clone(), &options.pod_name, tasks.shutdown.clone());
-        tasks.spawn(watch_reshards(events.clone(), Arc::clone(&catalog)));
+        tasks.spawn(watch_reshards(
+            events.clone(),
+            Arc::clone(&catalog),
+            Arc::clone(&self.failures),
+        ));
         tasks.spawn(send_events);
         let known_addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
         tasks.follow_addresses(client.clone(), self.name.clone(), &known_addresses);
@@ -231,7 +241,7 @@ impl Namespace {
             logs: Arc::clone(&remote) as Arc<dyn ShardLogs>,
             entropy: Arc::clone(&entropy),
         };
-        let failures = Arc::new(Failures::default());
+        let failures = Arc::clone(&self.failures);
         let replicas = ReplicaController::new(
             Arc::clone(&catalog),
             Arc::clone(&remote),
@@ -290,7 +300,7 @@ impl Namespace {
             failures,
             apply_cache: ApplyCache::default(),
         };
-        reconcile_streams_and_pools(&streams, &pools, &metrics.reconciles).await;
+        reconcile_streams_and_pools(&streams, &pools, &metrics).await;
         Ok(())
     }
 
@@ -332,7 +342,7 @@ impl Namespace {
 async fn reconcile_streams_and_pools(
     streams: &StreamController,
     pools: &PoolController,
-    reconciles: &prometheus::IntCounter,
+    metrics: &NamespaceMetrics,
 ) {
     let catalog = &streams.catalog;
     let (mut versions, mut faults) = (catalog.subscribe(), streams.health.subscribe());
@@ -340,11 +350,19 @@ async fn reconcile_streams_and_pools(
     loop {
         versions.mark_unchanged();
         faults.mark_unchanged();
-        restore_shards(catalog, streams).await;
-        let decisions = streams::reconcile(streams, pool_conditions.as_ref()).await;
-        pool_conditions = Box::pin(pools::reconcile(pools, &decisions.placements)).await;
-        streams::write_statuses(streams, decisions, pool_conditions.as_ref()).await;
-        reconciles.inc();
+        let before = pool_conditions.as_ref();
+        let changes = Box::pin(async {
+            restore_shards(catalog, streams).await;
+            let decisions = streams::reconcile(streams, before).await;
+            let conditions = pools::reconcile(pools, &decisions.placements).await;
+            (decisions, conditions)
+        });
+        let (decisions, conditions) = reporting_health(streams, pools, before, changes).await;
+        pool_conditions = conditions;
+        let after = pool_conditions.as_ref();
+        let statuses = Box::pin(streams::write_statuses(streams, decisions, after));
+        reporting_health(streams, pools, after, statuses).await;
+        metrics.count_reconcile(&catalog.data_streams(), after);
         let interval = if pools.is_rolling_out() {
             ROLLOUT_INTERVAL
         } else {
@@ -354,7 +372,35 @@ async fn reconcile_streams_and_pools(
             _ = timeout(interval, versions.changed()) => {}
             _ = faults.changed() => {}
         }
-        tokio::time::sleep(DEBOUNCE).await;
+        sleep(DEBOUNCE).await;
+    }
+}
+
+/// Runs a part of a reconcile. If that takes long, the conditions on health are written meanwhile.
+async fn reporting_health<T>(
+    streams: &StreamController,
+    pools: &PoolController,
+    pool_conditions: Option<&Conditions>,
+    work: impl Future<Output = T>,
+) -> T {
+    let of_streams = async {
+        loop {
+            sleep(HEALTH_INTERVAL).await;
+            streams.write_health(pool_conditions).await;
+        }
+    };
+    let of_pools = async {
+        loop {
+            sleep(HEALTH_INTERVAL).await;
+            if let Err(failure) = pools.write_health().await {
+                warn!(%failure, "status of pool not written, retrying");
+            }
+        }
+    };
+    tokio::select! {
+        result = work => result,
+        never = of_streams => never,
+        never = of_pools => never,
     }
 }
 
@@ -368,15 +414,18 @@ fn guarded_clock() -> Arc<dyn Clock> {
 
 /// Recreates deleted `Shard` objects that their stream still needs, and reports them in an event on the `DataStream`.
 async fn restore_shards(catalog: &KubernetesCatalog, streams: &StreamController) {
+    let work = "restoring deleted Shard objects";
     let restored = match catalog.restore_shards().await {
         Ok(restored) => restored,
         Err(failure) => {
             warn!(%failure, "restore of shards failed, retrying");
-            let (work, now) = ("restoring deleted Shard objects", Instant::now());
-            streams.failures.record(None, work, &failure, now);
+            streams
+                .failures
+                .record(None, work, &failure, Instant::now());
             return;
         }
     };
+    streams.failures.end(None, work);
     for Restored { stream, shards } in restored {
         let message = EventMessage {
             severity: Severity::Warning,
@@ -395,19 +444,24 @@ async fn restore_shards(catalog: &KubernetesCatalog, streams: &StreamController)
 }
 
 /// Emits an event on the `Reshard` object for each step of a reshard.
-async fn watch_reshards(events: EventRecorder, catalog: Arc<KubernetesCatalog>) {
+async fn watch_reshards(
+    events: EventRecorder,
+    catalog: Arc<KubernetesCatalog>,
+    failures: Arc<Failures>,
+) {
     let mut versions = catalog.subscribe();
     let mut reported = catalog.snapshot();
     while versions.changed().await.is_ok() {
         let current = catalog.snapshot();
-        emit_reshard_events(&events, &catalog, &reported, &current);
+        report_reshard_steps(&events, &catalog, &failures, &reported, &current);
         reported = current;
     }
 }
 
-fn emit_reshard_events(
+fn report_reshard_steps(
     events: &EventRecorder,
     catalog: &KubernetesCatalog,
+    failures: &Failures,
     reported: &Snapshot,
     current: &Snapshot,
 ) {
@@ -417,6 +471,10 @@ fn emit_reshard_events(
             StreamChange::Updated { before, after } => (Some(&**before), after),
             StreamChange::Deleted(_) => continue,
         };
+        // Each step of a reshard fails until its new shards have pods. A reshard that advances is not failing.
+        if before.is_some_and(|it| it.next_shard != after.next_shard) {
+            failures.end(Some(after.name.as_str()), STREAM_TASKS);
+        }
         for (reshard, message) in reshard_events(before, after) {
             if let Some(object) = catalog.reshard_reference_of(&after.name, reshard) {
                 events.emit(&object, message);

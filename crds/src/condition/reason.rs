@@ -70,6 +70,8 @@ pub enum Reason {
     UnderReplicated,
     /// Volumes have logs with the name of the stream that it does not use.
     OrphanedLogs,
+    /// A replicated shard would lose its majority with one zone.
+    ZoneNotRedundant,
     /// A reason written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

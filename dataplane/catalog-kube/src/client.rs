@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::objects::{Change, Event, Objects, without_managed_fields};
+use crate::with_causes;
 use crate::writes::{Kind, Verb, Write};
 
 const FIELD_MANAGER: &str = "anabranch";
@@ -253,12 +254,6 @@ fn write_error(error: kube::Error) -> WriteError {
     }
 }
 
-fn failed(error: impl std::error::Error) -> WriteError {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    WriteError::Failed(text)
+fn failed(error: impl std::error::Error + 'static) -> WriteError {
+    WriteError::Failed(with_causes(&error))
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use anabranch_catalog::{Catalog as _, CatalogError};
+use anabranch_crds::condition::Condition;
 use anabranch_crds::reshard::ReshardPhase;
 use anabranch_crds::{DataStream, DesiredStream, Reshard, labels};
 use anabranch_domain::catalog::{
@@ -247,6 +248,23 @@ impl KubernetesCatalog {
         status: Value,
     ) -> Result<(), CatalogError> {
         let _guard = self.shared.write_lock.lock().await;
+        Self::ignore_conflict(self.patch_status(object, status).await)
+    }
+
+    /// Like [`Self::write_status`], but does not wait for other writes, which may hang. Returns false if the object has
+    /// changed.
+    pub async fn write_conditions(
+        &self,
+        object: &DataStream,
+        conditions: &[Condition],
+    ) -> Result<bool, CatalogError> {
+        let status = json!({ "conditions": conditions });
+        let written = self.patch_status(object, status).await;
+        let is_written = written.is_ok();
+        Self::ignore_conflict(written).map(|()| is_written)
+    }
+
+    async fn patch_status(&self, object: &DataStream, status: Value) -> Result<(), WriteError> {
         let name = object.name_any();
         let write = Write {
             kind: Kind::Stream,
@@ -258,8 +276,7 @@ impl KubernetesCatalog {
         known.apply(Event::Stream(ObjectChange::Applied(Box::new(
             object.clone(),
         ))));
-        let planned = Planned::on(&known, vec![write]);
-        Self::ignore_conflict(self.shared.execute(planned).await)
+        self.shared.execute(Planned::on(&known, vec![write])).await
     }
 
     /// The reference to a `Reshard` object, for events.

@@ -16,6 +16,8 @@ mod adopt_orphans;
 mod cached;
 mod client;
 mod create_stream;
+mod deadline;
+mod error_text;
 mod issuer_keys;
 mod merge_patch;
 mod object_name;
@@ -24,6 +26,7 @@ mod pipes;
 mod pod_addresses;
 mod projection;
 mod recover;
+mod release_tls;
 mod rendering;
 mod replicas;
 mod restore;
@@ -47,6 +50,7 @@ pub use adopt_orphans::{PoolShard, RetainedShard};
 use anabranch_catalog::autoscaler::ScalingReport;
 use anabranch_catalog::{Catalog, CatalogError, effective_limits};
 use anabranch_crds::DataStream;
+use anabranch_crds::condition::{ConditionStatus, ConditionType, find};
 use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_domain::catalog::{Account, Change, ObjectKey, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
@@ -54,6 +58,7 @@ use anabranch_domain::{PodName, ShardId, StreamName};
 use anabranch_process::Clock;
 use arc_swap::ArcSwap;
 pub use cached::CatalogObjects;
+pub use error_text::with_causes;
 use futures_util::future::BoxFuture;
 pub use issuer_keys::issuer_keys;
 pub use kube::Client;
@@ -61,6 +66,7 @@ use kube::ResourceExt;
 pub use pipes::{PipeObject, Pipes};
 pub use pod_addresses::follow_pod_addresses;
 pub use recover::{ShardObjects, ShardOrigin};
+pub use release_tls::follow_tls_removal;
 pub use restore::Restored;
 pub use secrets::{LabelledSecret, fill_secret, follow_secret, follow_secrets};
 pub use token_review::TokenReviews;
@@ -80,11 +86,12 @@ const NUMBER_ANNOTATION: &str = "anabranch.dev/reshard-number";
 /// Attempts of a change whose objects other writers change at the same time.
 const CONFLICTS_MAX: u32 = 8;
 
-/// Creates a client with the service account of the pod, or with the `KUBECONFIG`.
+/// Creates a client with the service account of the pod, or with the `KUBECONFIG`. Its requests have a deadline.
 pub async fn connect() -> Result<kube::Client, Box<dyn std::error::Error + Send + Sync>> {
     // Dependencies enable two TLS providers, so rustls cannot choose a default one.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    Ok(kube::Client::try_default().await?)
+    let client = kube::Client::try_default().await?;
+    Ok(deadline::with_deadline(client, deadline::REQUEST_TIMEOUT))
 }
 
 #[derive(Debug, Clone)]
@@ -538,6 +545,13 @@ impl Catalog for KubernetesCatalog {
         object.map_or(defaults, |it| {
             effective_limits(it.spec.shard_limits, defaults)
         })
+    }
+
+    fn rejection(&self, stream: &Stream) -> Option<String> {
+        let view = self.shared.view();
+        let status = view.object_of(&stream.name)?.status.as_ref()?;
+        let valid = find(&status.conditions, ConditionType::Valid)?;
+        (valid.status == ConditionStatus::False).then(|| valid.message.clone())
     }
 
     fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {

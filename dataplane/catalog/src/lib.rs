@@ -60,6 +60,11 @@ pub trait Catalog: Send + Sync + 'static {
         self.snapshot().limits.shard
     }
 
+    /// Why the manifest of the stream is not applied, if the operator has rejected it.
+    fn rejection(&self, _stream: &Stream) -> Option<String> {
+        None
+    }
+
     /// What the autoscaler last reported. `None` if it does not scale the stream.
     fn scaling(&self, _stream: &Stream) -> Option<ScalingReport> {
         None

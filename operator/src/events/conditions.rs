@@ -59,6 +59,7 @@ fn severity(condition: &Condition) -> Severity {
         | Type::StorageLow
         | Type::Blocked
         | Type::RecoveryNeeded
+        | Type::SharedZone
         | Type::DataLost => ConditionStatus::False,
     };
     if condition.status == is_good || is_transient {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
+use anabranch_crds::Time;
+use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, find, record};
 use anabranch_domain::health::{VoterState, Writes};
 
 use super::ObservedShard;
@@ -51,6 +52,12 @@ pub(crate) fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
         reason,
         text,
     ))
+}
+
+/// Sets a condition between two reconciles. Its generation stays, because a newer spec is not applied yet.
+pub(crate) fn amend(conditions: &mut Vec<Condition>, update: ConditionUpdate, now: Time) {
+    let generation = find(conditions, update.kind).and_then(|it| it.observed_generation);
+    record(conditions, update, generation, now);
 }
 
 /// What keeps `shards` from having all their replicas caught up. Each comes with its replication factor.

@@ -8,6 +8,7 @@ use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::health::pods_with_replicas;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{KnownAddresses, RemoteShards};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -19,6 +20,8 @@ use super::HealthReport;
 use super::tracker::{Answer, Tracker};
 
 const INTERVAL: Duration = Duration::from_secs(2);
+/// The same while there are new shards: their stream waits for the report to become ready.
+const INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// How long a round waits for answers. A later one is part of the next report.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first round has no earlier answers, so it waits until every request has ended.
@@ -66,6 +69,7 @@ impl HealthMonitor {
         let mut tracker = Tracker::default();
         let (mut requests, mut waiting) = (FuturesUnordered::new(), BTreeSet::new());
         let mut round_timeout = FIRST_ROUND_TIMEOUT;
+        let mut versions = self.catalog.subscribe();
         loop {
             let start = tokio::time::Instant::now();
             let catalog = self.catalog.snapshot();
@@ -85,12 +89,19 @@ impl HealthMonitor {
             let known_voters = |stream: &_| self.catalog.reported_voters(stream);
             let now = (Instant::now(), SystemClock.now());
             self.publish(tracker.report(&self.catalog.snapshot(), known_voters, now));
-            while let Ok(Some((pod, answer))) = timeout_at(start + INTERVAL, requests.next()).await
-            {
-                waiting.remove(&pod);
-                tracker.record(pod, answer);
+            loop {
+                let now = (Instant::now(), SystemClock.now());
+                let is_urgent = tracker.has_new_shards(&self.catalog.snapshot(), now);
+                let interval = if is_urgent { INTERVAL_MIN } else { INTERVAL };
+                tokio::select! {
+                    () = sleep_until(start + interval) => break,
+                    Some((pod, answer)) = requests.next() => {
+                        waiting.remove(&pod);
+                        tracker.record(pod, answer);
+                    }
+                    Ok(()) = versions.changed() => {}
+                }
             }
-            sleep_until(start + INTERVAL).await;
             round_timeout = ROUND_TIMEOUT;
         }
     }
@@ -107,8 +118,7 @@ impl HealthMonitor {
 
     /// Includes pods without assigned replicas: they may still vote.
     fn pods(&self, catalog: &Snapshot) -> BTreeSet<PodName> {
-        let shards = catalog.streams.values().flat_map(|it| it.shards.values());
-        let assigned = shards.flat_map(|shard| shard.replicas.iter().cloned());
+        let assigned = pods_with_replicas(catalog).cloned();
         assigned.chain(self.addresses.pods()).collect()
     }
 
@@ -127,7 +137,14 @@ impl HealthMonitor {
     fn publish(&self, report: HealthReport) {
         fn faults(report: &HealthReport) -> impl Iterator<Item = impl PartialEq> {
             let shards = report.shards.iter();
-            shards.map(|(uid, it)| (*uid, it.lasting_writes, it.has_lasting_fault))
+            shards.map(|(uid, it)| {
+                (
+                    *uid,
+                    it.lasting_writes,
+                    it.has_lasting_fault,
+                    it.has_accepted_writes,
+                )
+            })
         }
         self.latest.send_if_modified(|latest| {
             let is_same = latest

@@ -31,6 +31,8 @@ pub struct ObservedShard {
     pub lasting_writes: Writes,
     /// Whether a voter has not been caught up for as long.
     pub has_lasting_fault: bool,
+    /// Whether this operator has ever seen it accept writes.
+    pub has_accepted_writes: bool,
 }
 
 impl ObservedShard {

@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::health::{
-    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, highest_ordinal,
+    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, has_logs, highest_ordinal,
+    shards_with_logs,
 };
-use anabranch_domain::retention::{Trim, trim};
 use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
 
 use super::{HealthReport, ObservedShard};
 
-/// A fault reaches conditions and metrics after this time: in its third round. An election or one late answer is over
+/// A fault reaches conditions and metrics after this time. An election or one late answer is over
 /// by then.
 const LASTING: Duration = Duration::from_secs(3);
 /// A voter has at least this long to apply a committed record.
 const LAG_ALLOWED: Duration = Duration::from_secs(1);
 /// Enough for the slowest answer.
-const ROUNDS_KEPT: usize = 8;
+const ORDINALS_KEPT: Duration = Duration::from_secs(16);
 
 /// The end of one request to a pod.
 pub(super) struct Answer {
@@ -35,6 +35,7 @@ pub(super) struct Answer {
 struct Faults {
     of_writes: Option<Instant>,
     of_voters: Option<Instant>,
+    has_accepted_writes: bool,
 }
 
 #[derive(Default)]
@@ -66,15 +67,9 @@ impl Tracker {
         let is_early_enough = |at: Instant| at + LAG_ALLOWED <= report.observed_since;
         let earlier = self.ordinals.iter().rfind(|(at, _)| is_early_enough(*at));
         let (mut ordinals, mut all_faults) = (HashMap::new(), HashMap::new());
-        for stream in catalog.streams.values().filter(|it| it.is_serving()) {
+        for stream in catalog.streams.values() {
             let known_voters = known_voters(&stream.name);
-            for shard in stream.shards.values() {
-                // Its logs may be deleted at any moment.
-                let is_expired =
-                    trim(shard, None, stream.retention_hours, wall_clock) == Trim::Everything;
-                if !has_logs(shard) || is_expired {
-                    continue;
-                }
+            for shard in shards_with_logs(stream, wall_clock) {
                 if !self.is_observed(stream, shard) {
                     report
                         .unobserved
@@ -104,6 +99,7 @@ impl Tracker {
                         Writes::Accepted
                     },
                     has_lasting_fault: is_lasting(faults.of_voters),
+                    has_accepted_writes: faults.has_accepted_writes,
                     health,
                 };
                 report.shards.insert(shard.uid, observed);
@@ -111,10 +107,22 @@ impl Tracker {
         }
         self.faults = all_faults;
         self.ordinals.push_back((now, ordinals));
-        if self.ordinals.len() > ROUNDS_KEPT {
-            self.ordinals.pop_front();
-        }
+        self.ordinals.retain(|(at, _)| *at + ORDINALS_KEPT > now);
         report
+    }
+
+    /// Whether a shard has neither been seen to accept writes, nor had a lasting fault.
+    pub(super) fn has_new_shards(
+        &self,
+        catalog: &Snapshot,
+        (now, wall_clock): (Instant, Timestamp),
+    ) -> bool {
+        let is_known = |it: &Faults| {
+            it.has_accepted_writes || it.of_writes.is_some_and(|at| at + LASTING <= now)
+        };
+        let streams = catalog.streams.values();
+        let mut shards = streams.flat_map(|it| shards_with_logs(it, wall_clock));
+        shards.any(|shard| !self.faults.get(&shard.uid).is_some_and(is_known))
     }
 
     fn report_of_pods(&self, now: Instant) -> HealthReport {
@@ -165,10 +173,7 @@ impl Tracker {
             of_writes: (health.writes != Writes::Accepted)
                 .then(|| before.of_writes.unwrap_or(start)),
             of_voters: (!health.is_fully_replicated()).then(|| before.of_voters.unwrap_or(start)),
+            has_accepted_writes: before.has_accepted_writes || health.writes == Writes::Accepted,
         }
     }
-}
-
-fn has_logs(shard: &Shard) -> bool {
-    shard.status != ShardStatus::Creating && !shard.replicas.is_empty()
 }

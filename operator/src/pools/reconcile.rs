@@ -5,25 +5,28 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_crds::condition::Condition;
-use anabranch_crds::{Time, labels};
+use anabranch_crds::{ShardPool, Time, labels};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::RemoteShards;
 use anyhow::Context as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::core::NamespaceResourceScope;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::core::{DeserializeGuard, NamespaceResourceScope};
 use kube::{Resource, ResourceExt as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tracing::{info, warn};
 
-use super::candidates::{ObservedPods, PodHealthTracker};
+use super::candidates::{ObservedPods, PodHealthTracker, foreign_candidates};
 use super::free_capacity::FreeCapacity;
 use super::metrics::PoolMetrics;
 use super::observe::{ObservedPool, observe};
+use super::placement::Candidate;
 use super::plan::{Plan, candidate_count, current_pods, plan};
+use super::replacement::{desired_class, is_class_changed, is_outdated};
 use super::status::{Outcome, VolumeState};
 use super::volumes::{VolumeExpansion, volume_expansion};
 use super::{apply, status, volumes};
@@ -70,6 +73,12 @@ pub struct PoolController {
     pub(super) rollouts: Mutex<RolloutTracker>,
 }
 
+struct PoolPods {
+    candidates: Vec<Candidate>,
+    lost_pods: Vec<(PodName, &'static str)>,
+    is_steady: bool,
+}
+
 impl PoolController {
     #[allow(clippy::too_many_arguments)] // One of each.
     pub fn new(
@@ -103,7 +112,7 @@ impl PoolController {
         }
     }
 
-    fn plan(&self, observed: &ObservedPool, disk_report: Option<&DiskReport>) -> Plan {
+    fn observe_pods(&self, observed: &ObservedPool, disk_report: Option<&DiskReport>) -> PoolPods {
         let no_disks = BTreeMap::new();
         let name = observed.pool.name_any();
         let observed_pods = ObservedPods {
@@ -121,12 +130,29 @@ impl PoolController {
             pod_health.candidates(&set, pods, &observed_pods, replace_after, now);
         let period = self.timeouts.rebalance_after;
         let is_steady = pod_health.is_steady(&name, &candidates, period, now);
+        PoolPods {
+            candidates,
+            lost_pods,
+            is_steady,
+        }
+    }
+
+    /// `all` has the pods of every pool, because a stream can arrive from any.
+    fn plan(&self, observed: &ObservedPool, own: &PoolPods, all: &[PoolPods]) -> Plan {
+        let (name, known) = (observed.pool.name_any(), all.iter());
+        let known = known.flat_map(|it| &it.candidates);
+        let mut candidates = own.candidates.clone();
+        candidates.extend(foreign_candidates(
+            &set_name(&name),
+            &observed.shards,
+            &known,
+        ));
         let mut draining = self.draining.lock().unwrap_or_else(PoisonError::into_inner);
         let plan = plan(
             observed,
             candidates,
-            lost_pods,
-            is_steady,
+            own.lost_pods.clone(),
+            own.is_steady,
             draining.remove(&name),
         );
         if !plan.moves.leaving_pods.is_empty() {
@@ -144,6 +170,37 @@ impl PoolController {
         let place = (&self.client, self.namespace.as_str());
         let cache = &self.apply_cache;
         cache.apply(place, FIELD_MANAGER, object, generation).await
+    }
+
+    /// Updates the conditions of all pools that follow from the health of their shards.
+    pub async fn write_health(&self) -> anyhow::Result<()> {
+        let api = self.api::<DeserializeGuard<ShardPool>>();
+        let factors = self.catalog.replication_factors();
+        let pools = api.list(&ListParams::default()).await?.items;
+        for guarded in pools {
+            let (Ok(pool), Some(report)) = (guarded.0, self.health.latest()) else {
+                continue;
+            };
+            let (name, previous) = (pool.name_any(), pool.status.clone().unwrap_or_default());
+            let shards = self.catalog.shards_in_pool(&name).into_iter();
+            let shards = shards.filter_map(|it| report.shards.get(&it.shard.uid));
+            let shards = shards.filter_map(|it| Some((it, *factors.get(&it.stream)?)));
+            let now = Time::from_millis(SystemClock.now().as_millis())?;
+            let conditions = status::with_health(&previous, &shards.collect::<Vec<_>>(), now);
+            if conditions == previous.conditions {
+                continue;
+            }
+            let patch = Patch::Merge(json!({
+                "metadata": { "resourceVersion": pool.resource_version() },
+                "status": { "conditions": conditions },
+            }));
+            api.patch_status(&name, &PatchParams::default(), &patch)
+                .await?;
+            for message in condition_events(&previous.conditions, &conditions) {
+                self.events.emit(&pool.object_ref(&()), message);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn api<T>(&self) -> kube::Api<T>
@@ -172,22 +229,30 @@ pub async fn reconcile(
     let (guarded, claims) = (pools.api(), pools.api());
     let pods = (&pools.api(), &pools.api());
     let load = |shard| pools.disks.write_rate(shard);
-    let observed = match observe(&guarded, pods, &claims, &pools.catalog, placements, load).await {
-        Ok(observed) => observed,
-        Err(failure) => {
-            warn!(%failure, "list of pools failed, retrying");
-            let (work, now) = ("listing the pools", Instant::now());
-            pools.failures.record(None, work, &failure, now);
-            return None;
-        }
-    };
+    let work = "listing the pools";
+    let mut observed =
+        match observe(&guarded, pods, &claims, &pools.catalog, placements, load).await {
+            Ok(observed) => observed,
+            Err(failure) => {
+                warn!(%failure, "list of pools failed, retrying");
+                pools
+                    .failures
+                    .record(None, work, &with_causes(&failure), Instant::now());
+                return None;
+            }
+        };
+    pools.failures.end(None, work);
     let (mut all_conditions, mut free_capacity) = (Conditions::new(), BTreeMap::new());
-    for observed in observed {
+    observed.retain(|it| it.pool.metadata.deletion_timestamp.is_none());
+    let all_pods = observed.iter();
+    let all_pods = all_pods.map(|it| pools.observe_pods(it, disk_report.as_deref()));
+    let all_pods: Vec<_> = all_pods.collect();
+    for (observed, own_pods) in observed.into_iter().zip(&all_pods) {
         let name = observed.pool.name_any();
-        if observed.pool.metadata.deletion_timestamp.is_some() {
-            continue;
+        if let Some(report) = &disk_report {
+            pools.list_streams(&observed, report).await;
         }
-        let plan = pools.plan(&observed, disk_report.as_deref());
+        let plan = pools.plan(&observed, own_pods, &all_pods);
         let outcome = reconcile_pool(pools, &observed, &plan, &snapshot).await;
         if outcome == Outcome::Paused {
             free_capacity.insert(name.clone(), 0);
@@ -242,7 +307,7 @@ async fn reconcile_pool(
         .await;
     match (applied, rollout.context("rollout or disruption budget")) {
         (Err(failure), _) | (_, Err(failure)) => {
-            let (pool, failure) = (observed.pool.name_any(), format!("{failure:#}"));
+            let (pool, failure) = (observed.pool.name_any(), with_causes(failure.as_ref()));
             warn!(pool, failure, "reconcile of pool failed, retrying");
             Outcome::Failed(failure)
         }
@@ -265,6 +330,15 @@ async fn apply_pool(
     let (pool, settings) = (&observed.pool, &pools.pod_settings);
     let volumes = expand_volumes(pools, observed).await;
     let volumes = volumes.context("expand the volumes")?;
+    // Pods lose their addresses if the Service is deleted.
+    let (set_name, health) = (set_name(&pool.name_any()), pools.health.latest());
+    if health.is_some_and(|it| {
+        it.unreachable
+            .iter()
+            .any(|pod| pod.stateful_set() == set_name)
+    }) {
+        pools.apply_cache.forget("Service", &set_name);
+    }
     // The Service comes first: pods need it for their DNS names.
     let applied = pools.apply(&service(pool, settings.port), None).await;
     applied.context("apply the Service")?;
@@ -285,6 +359,8 @@ async fn apply_pool(
     }
     let assigned = assign_pods(pools, snapshot, &plan.placements).await;
     assigned.context("assign shards to pods")?;
+    let removed = pools.remove_volumes(observed, plan).await;
+    removed.context("delete the emptied volumes")?;
     Ok((volumes, set))
 }
 
@@ -324,17 +400,26 @@ async fn write_status(
     Ok(status.conditions)
 }
 
-/// Expands the pool's volumes to the requested size, if the API server accepts it.
+/// Expands the pool's volumes to the requested size, if the API server accepts it, and gives new volumes the requested class.
 async fn expand_volumes(
     pools: &PoolController,
     observed: &ObservedPool,
 ) -> anyhow::Result<VolumeState> {
     let size = &observed.pool.spec.pods.storage.size;
+    if let Some(set) = observed.set.as_ref().filter(|_| is_class_changed(observed)) {
+        pools.mark_claims(observed).await?;
+        if set.metadata.deletion_timestamp.is_none() {
+            apply::delete_without_pods(&pools.api(), set).await?;
+        }
+        return Ok(VolumeState::RecreatingStatefulSet);
+    }
+    let class = desired_class(observed);
+    let kept = observed.claims.iter().filter(|it| !is_outdated(it, class));
     let VolumeExpansion {
         to_expand,
         expanding,
         is_template_outdated,
-    } = volume_expansion(size, observed.set.as_ref(), &observed.claims);
+    } = volume_expansion(size, observed.set.as_ref(), kept);
     if let Some(refusal) = apply::expand_volumes(&pools.api(), &to_expand, size).await? {
         return Ok(VolumeState::Refused { refusal });
     }

@@ -1,25 +1,29 @@
 //! Builds the status of a `ShardPool`. Pure.
 
+use std::collections::BTreeMap;
+
 use anabranch_crds::condition::{
-    ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
+    Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
 };
 use anabranch_crds::shard_pool::SET_NAME_LEN_MAX;
 use anabranch_crds::{ShardPoolStatus, Time, labels};
 use anabranch_domain::PodName;
-use anabranch_domain::health::Writes;
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::observe::ObservedPool;
 use super::plan::{Moves, Plan};
-use crate::health::HealthReport;
-use crate::health::conditions::{not_ready, under_replication};
+use crate::health::conditions::{amend, list, not_ready, under_replication};
+use crate::health::{HealthReport, ObservedShard};
 use crate::resources::{selector_text, set_name};
-use crate::rollouts::Rollout;
+use crate::rollouts::{Rollout, is_ready};
 
+const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// From the pods: they keep running while their `StatefulSet` is recreated.
 pub(super) fn ready_pods(observed: &ObservedPool) -> u32 {
-    let status = observed.set.as_ref().and_then(|set| set.status.as_ref());
-    let ready = status.and_then(|status| status.ready_replicas).unwrap_or(0);
-    u32::try_from(ready).unwrap_or(0)
+    let ready = observed.pods.iter().filter(|pod| is_ready(pod));
+    u32::try_from(ready.count()).unwrap_or(u32::MAX)
 }
 
 /// State of the pool's volumes compared with the requested size.
@@ -87,11 +91,7 @@ fn reconciled(observed: &ObservedPool, outcome: &Outcome) -> Option<ConditionUpd
 }
 
 /// `None` leaves the condition as it is, so that nobody takes an unknown rollout for a complete one.
-fn progressing(
-    observed: &ObservedPool,
-    outcome: &Outcome,
-    moves: &Moves,
-) -> Option<ConditionUpdate> {
+fn progressing(observed: &ObservedPool, outcome: &Outcome, plan: &Plan) -> Option<ConditionUpdate> {
     let Outcome::Applied {
         volumes, rollout, ..
     } = outcome
@@ -108,12 +108,23 @@ fn progressing(
             format!("the pods get a new template: {text}"),
         )),
         None if was_rolling_out || *volumes != VolumeState::RecreatingStatefulSet => None,
-        Some(Rollout::Complete) | None => Some(other_progress(volumes, moves)),
+        // The replicas have no other pod to go to.
+        Some(Rollout::Complete)
+            if lack_of_pods(observed).is_some() && plan.moves.moving_shards == 0 =>
+        {
+            let mut plan = plan.clone();
+            plan.moves.leaving_pods.clear();
+            Some(other_progress(volumes, &plan))
+        }
+        Some(Rollout::Complete) | None => Some(other_progress(volumes, plan)),
     }
 }
 
-fn other_progress(volumes: &VolumeState, moves: &Moves) -> ConditionUpdate {
-    let kind = ConditionType::Progressing;
+fn other_progress(volumes: &VolumeState, plan: &Plan) -> ConditionUpdate {
+    let (kind, moves) = (ConditionType::Progressing, &plan.moves);
+    if let Some(text) = &plan.replacement.progress {
+        return ConditionUpdate::holds(kind, Reason::MovingReplicas, text.clone());
+    }
     match volumes {
         VolumeState::Expanding { claims } if !claims.is_empty() => ConditionUpdate::holds(
             kind,
@@ -184,12 +195,13 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
                  set storage.size to the current size"
             ),
         ),
-        _ => ConditionUpdate::does_not_hold(
-            kind,
-            Reason::NotDetected,
-            "the pods and volumes match the spec",
-        ),
+        _ => not_degraded(),
     }
+}
+
+fn not_degraded() -> ConditionUpdate {
+    let text = "no pod is lost, and no volume has failed to expand; volumes never shrink";
+    ConditionUpdate::does_not_hold(ConditionType::Degraded, Reason::NotDetected, text)
 }
 
 /// `Ready` if shards lack a leader, which Kubernetes notices late or never, and `Degraded` if they lack replicas. Without a
@@ -210,17 +222,140 @@ fn shard_faults(
                 message,
             })
         };
-        return (kept(Reason::NoLeader), kept(Reason::UnderReplicated));
+        let not_ready = kept(Reason::NoLeader).or_else(|| kept(Reason::DiskLost));
+        return (not_ready, kept(Reason::UnderReplicated));
     };
     let shards = observed.shards.iter();
     let shards = shards.filter_map(|it| Some((report.shards.get(&it.shard)?, it.factor)));
-    // Lost records and full disks are conditions of the streams.
+    faults_of(shards)
+}
+
+/// Each shard comes with its replication factor.
+fn faults_of<'a>(
+    shards: impl Iterator<Item = (&'a ObservedShard, u32)> + Clone,
+) -> (Option<ConditionUpdate>, Option<ConditionUpdate>) {
+    // Full disks are a condition of the streams.
     let leaderless = shards.clone().map(|(shard, _)| shard);
-    let leaderless =
-        leaderless.filter(|it| matches!(it.lasting_writes, Writes::NoLeader | Writes::NoMajority));
+    let leaderless = leaderless.filter(|it| it.is_unavailable());
     let degraded = under_replication(shards)
         .map(|text| ConditionUpdate::holds(ConditionType::Degraded, Reason::UnderReplicated, text));
     (not_ready(&leaderless.collect::<Vec<_>>()), degraded)
+}
+
+/// The text for a pool that may not have a pod for each replica of a shard.
+fn lack_of_pods(observed: &ObservedPool) -> Option<String> {
+    let (_, pods_max) = observed.pool.spec.bounds();
+    let factor = observed.shards.iter().map(|it| it.factor).max()?;
+    (factor > pods_max).then(|| {
+        format!(
+            "the replication factor {factor} needs {factor} pods, but the limit is {pods_max}: increase maxReplicas (or replicas) of this ShardPool"
+        )
+    })
+}
+
+fn pods_are_ready(ready: u32, pods: u32) -> ConditionUpdate {
+    let text = format!("{ready} of {pods} pods are ready");
+    ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
+}
+
+/// The conditions of `status` with the current health of `shards`. Faults of pods and volumes take precedence, and stay.
+pub(super) fn with_health(
+    status: &ShardPoolStatus,
+    shards: &[(&ObservedShard, u32)],
+    now: Time,
+) -> Vec<Condition> {
+    let (without_leader, under_replicated) = faults_of(shards.iter().copied());
+    let reason = |kind| find(&status.conditions, kind).map(|it| it.reason);
+    let mut conditions = status.conditions.clone();
+    if let Some(Reason::AsExpected | Reason::NoLeader | Reason::DiskLost) =
+        reason(ConditionType::Ready)
+    {
+        let ready =
+            without_leader.unwrap_or_else(|| pods_are_ready(status.ready_pods, status.pods));
+        amend(&mut conditions, ready, now);
+    }
+    if let Some(Reason::NotDetected | Reason::UnderReplicated) = reason(ConditionType::Degraded) {
+        amend(
+            &mut conditions,
+            under_replicated.unwrap_or_else(not_degraded),
+            now,
+        );
+    }
+    conditions
+}
+
+/// For each replicated shard: the node or zone without which it has no majority, and whether that of each replica is known.
+fn single_points(
+    observed: &ObservedPool,
+    place_of: fn(&Pod) -> Option<&String>,
+) -> Vec<(Option<&String>, bool)> {
+    let pods = observed.pods.iter();
+    let places: BTreeMap<_, _> = pods
+        .filter_map(|pod| Some((pod.name_any(), place_of(pod)?)))
+        .collect();
+    let replicated = observed.shards.iter().filter(|it| it.replicas.len() > 1);
+    let points = replicated.map(|shard| {
+        let pods = shard.replicas.iter();
+        let own: Vec<&String> = pods
+            .filter_map(|pod| places.get(pod.as_str()).copied())
+            .collect();
+        let count = |place: &String| own.iter().filter(|it| **it == place).count();
+        let point = own
+            .iter()
+            .copied()
+            .find(|it| count(it) * 2 >= shard.replicas.len());
+        (point, own.len() == shard.replicas.len())
+    });
+    points.collect()
+}
+
+/// Sets the condition `SharedZone`. Pods on one node share a zone, also without labels.
+fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: Time) {
+    let kind = ConditionType::SharedZone;
+    let nodes = single_points(observed, |pod| pod.spec.as_ref()?.node_name.as_ref());
+    let zones = single_points(observed, |pod| pod.labels().get(ZONE));
+    let at_risk = |points: &[(Option<&String>, bool)], place: &str, advice: &str| {
+        let names: Vec<_> = points.iter().filter_map(|(it, _)| it.cloned()).collect();
+        let (count, all) = (names.len(), points.len());
+        let names = list(names.into_iter());
+        (count > 0).then(|| format!("{count} of {all} replicated shards lose their majority with one {place} ({names}): {advice}"))
+    };
+    let advice = "if another node has room, evict one of the pods on that node";
+    let text = at_risk(&nodes, "node", advice);
+    let text = text.or_else(|| at_risk(&zones, "zone", "give the pool pods in three zones"));
+    let update = if let Some(text) = text {
+        ConditionUpdate::holds(kind, Reason::ZoneNotRedundant, text)
+    } else if !zones.is_empty() && zones.iter().all(|(_, is_known)| *is_known) {
+        let text = "every replicated shard keeps a majority without any one zone";
+        ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text)
+    } else if nodes.iter().all(|(_, is_known)| *is_known) {
+        return conditions.retain(|it| it.kind != kind);
+    } else {
+        // A pod is restarting.
+        return;
+    };
+    record(conditions, update, observed.pool.metadata.generation, now);
+}
+
+fn scaling_limited(observed: &ObservedPool, plan: &Plan) -> ConditionUpdate {
+    let kind = ConditionType::ScalingLimited;
+    if let Some(text) = lack_of_pods(observed) {
+        return ConditionUpdate::holds(kind, Reason::LimitReached, text);
+    }
+    let text = match (plan.unassigned_shards, plan.moves.blocked_shards) {
+        (0, 0) => {
+            let text = "every shard is assigned to pods";
+            return ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text);
+        }
+        (0, blocked) => format!(
+            "no pod has room for {blocked} shards that have to move: increase maxReplicas (or replicas), shardsPerPod or \
+             storage.size of this ShardPool"
+        ),
+        (unassigned, _) => format!(
+            "{unassigned} shards are not assigned to pods: increase maxReplicas (or replicas) or shardsPerPod of this ShardPool"
+        ),
+    };
+    ConditionUpdate::holds(kind, Reason::LimitReached, text)
 }
 
 pub(super) fn status(
@@ -243,10 +378,7 @@ pub(super) fn status(
     let mut set_condition = |update| record(&mut conditions, update, generation, now);
     let (without_leader, under_replicated) = shard_faults(observed, health);
     set_condition(if ready >= plan.pods {
-        without_leader.unwrap_or_else(|| {
-            let text = format!("{ready} of {} pods are ready", plan.pods);
-            ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
-        })
+        without_leader.unwrap_or_else(|| pods_are_ready(ready, plan.pods))
     } else {
         ConditionUpdate::does_not_hold(
             ConditionType::Ready,
@@ -258,23 +390,8 @@ pub(super) fn status(
             ),
         )
     });
-    set_condition(if plan.unassigned_shards == 0 {
-        ConditionUpdate::does_not_hold(
-            ConditionType::ScalingLimited,
-            Reason::NotDetected,
-            "every shard is assigned to pods",
-        )
-    } else {
-        ConditionUpdate::holds(
-            ConditionType::ScalingLimited,
-            Reason::LimitReached,
-            format!(
-                "{} shards are not assigned to pods: increase maxReplicas (or replicas) or shardsPerPod of this ShardPool",
-                plan.unassigned_shards
-            ),
-        )
-    });
-    let progressing = progressing(observed, outcome, &plan.moves);
+    set_condition(scaling_limited(observed, plan));
+    let progressing = progressing(observed, outcome, plan);
     for update in progressing.into_iter().chain(reconciled(observed, outcome)) {
         set_condition(update);
     }
@@ -293,6 +410,7 @@ pub(super) fn status(
     let of_pods = degraded(size, volumes, &plan.moves);
     let of_shards = under_replicated.filter(|_| of_pods.status != ConditionStatus::True);
     set_condition(of_shards.unwrap_or(of_pods));
+    record_zones(&mut conditions, observed, now);
     ShardPoolStatus {
         // The recovery controller writes it.
         orphaned_logs: observed

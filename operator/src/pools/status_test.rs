@@ -1,11 +1,27 @@
 use anabranch_crds::{ShardPool, ShardPoolSpec};
+use serde_json::json;
 
+use super::super::placement::{Occupancy, PlacedShard, ShardStage};
 use super::super::plan::plan;
 use super::*;
+use crate::health::fixture::{Observer, SHARD, pod};
 
 /// The status of an empty pool after reconciles with these outcomes.
 fn status_after(name: &str, outcomes: &[Outcome]) -> ShardPoolStatus {
-    let mut observed = ObservedPool {
+    let mut observed = empty_pool(name);
+    let plan = plan(&observed, Vec::new(), Vec::new(), false, false);
+    for outcome in outcomes {
+        observed.pool.status = Some(status(&observed, &plan, outcome, None, now()));
+    }
+    observed.pool.status.expect("an outcome")
+}
+
+fn now() -> Time {
+    Time::from_millis(1_000).expect("a time")
+}
+
+fn empty_pool(name: &str) -> ObservedPool {
+    ObservedPool {
         pool: ShardPool::new(name, ShardPoolSpec::default()),
         set: None,
         claims: Vec::new(),
@@ -13,13 +29,85 @@ fn status_after(name: &str, outcomes: &[Outcome]) -> ShardPoolStatus {
         shards: Vec::new(),
         planned_replicas: 0,
         streams: 0,
-    };
-    let plan = plan(&observed, Vec::new(), Vec::new(), false, false);
-    let now = Time::from_millis(1_000).expect("a time");
-    for outcome in outcomes {
-        observed.pool.status = Some(status(&observed, &plan, outcome, None, now));
+        is_named: false,
+        has_owner_left: false,
     }
-    observed.pool.status.expect("an outcome")
+}
+
+/// A pool without a `StatefulSet`, with the shard of [`Observer`] and a ready pod in each of `zones`.
+fn pool_in(zones: &[&str]) -> ObservedPool {
+    let ready_pod = |(ordinal, zone)| {
+        let pod = json!({
+            "metadata": { "name": pod(ordinal), "labels": { ZONE: zone } },
+            "status": { "conditions": [{ "type": "Ready", "status": "True" }] },
+        });
+        serde_json::from_value(pod).expect("a pod")
+    };
+    let shard = PlacedShard {
+        shard: SHARD,
+        replicas: (0..3).map(pod).collect(),
+        factor: 3,
+        voters: (0..3).map(pod).collect(),
+        leader: None,
+        stage: ShardStage::Serving,
+        occupancy: Occupancy::Open,
+        load: 0,
+    };
+    ObservedPool {
+        pods: (0..).zip(zones).map(ready_pod).collect(),
+        shards: vec![shard],
+        ..empty_pool("p")
+    }
+}
+
+fn status_of(observed: &ObservedPool, health: &HealthReport) -> ShardPoolStatus {
+    let mut plan = plan(&empty_pool("p"), Vec::new(), Vec::new(), false, false);
+    plan.pods = 3;
+    let outcome = applied(Some(Rollout::Complete), "image");
+    status(observed, &plan, &outcome, Some(health), now())
+}
+
+#[test]
+fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
+    let (observed, mut observer) = (pool_in(&["a", "b", "c"]), Observer::new());
+    let healthy = observer.rounds(3);
+    let before = status_of(&observed, &healthy);
+    assert_eq!(reason(&before, ConditionType::Ready), Reason::AsExpected);
+    let emptied = observer.pods.values_mut().take(2);
+    emptied.for_each(|it| it.replicas.clear());
+    let lost = observer.rounds(3);
+    let after = status_of(&observed, &lost);
+    assert_eq!(reason(&after, ConditionType::Ready), Reason::DiskLost);
+
+    let amended =
+        |status, report: &HealthReport| with_health(status, &[(&report.shards[&SHARD], 3)], now());
+    assert_eq!(amended(&before, &lost), after.conditions);
+    assert_eq!(amended(&after, &healthy), before.conditions);
+}
+
+#[test]
+fn replicas_that_share_a_zone_are_reported_while_the_zones_are_known() {
+    let health = Observer::new().rounds(1);
+    let shared_zone = |zones| {
+        let status = status_of(&pool_in(zones), &health);
+        find(&status.conditions, ConditionType::SharedZone).cloned()
+    };
+    let spread = shared_zone(&["a", "b", "c"]).expect("a condition");
+    assert_eq!(spread.status, ConditionStatus::False);
+    let shared = shared_zone(&["a", "b", "b"]).expect("a condition");
+    assert_eq!(shared.status, ConditionStatus::True);
+    let text = "1 of 1 replicated shards lose their majority with one zone (b)";
+    assert!(shared.message.starts_with(text), "{}", shared.message);
+    assert_eq!(shared_zone(&["a", "b"]), None, "the third is unknown");
+
+    let mut drained = pool_in(&["a", "b", "c"]);
+    for (pod, node) in drained.pods.iter_mut().zip(["one", "two", "two"]) {
+        pod.metadata.labels = None;
+        pod.spec.get_or_insert_default().node_name = Some(node.to_owned());
+    }
+    let status = status_of(&drained, &health);
+    let shared = find(&status.conditions, ConditionType::SharedZone).expect("a condition");
+    assert!(shared.message.contains("with one node (two)"), "{shared:?}");
 }
 
 fn applied(rollout: Option<Rollout>, image: &str) -> Outcome {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::ShardStatus;
 use anabranch_shard_api::{Disk, RemoteShards, ShardTarget};
@@ -17,8 +17,10 @@ use super::apply::voters_with_disk;
 use super::plan::next_action;
 use super::transfer_cooldown::TransferCooldown;
 use crate::disks::DiskMonitor;
-use crate::failures::{Failures, with_causes};
+use crate::failures::Failures;
 
+/// In the text of a failure.
+const WORK: &str = "changing replicas";
 const CONCURRENT_SHARDS: usize = 8;
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reconciles while replicas are changing.
@@ -70,6 +72,7 @@ impl ReplicaController {
 
     /// Returns whether any replica is changing.
     async fn reconcile_all(&self) -> bool {
+        let start = Instant::now();
         let disk_report = self.disks.refresh().await;
         let snapshot = self.catalog.snapshot();
         self.transfer_cooldown()
@@ -99,6 +102,7 @@ impl ReplicaController {
             .buffer_unordered(CONCURRENT_SHARDS)
             .collect()
             .await;
+        self.failures.end_round(WORK, start);
         has_changed.into_iter().any(|has_changed| has_changed)
     }
 
@@ -148,8 +152,8 @@ impl ReplicaController {
         };
         has_changed.unwrap_or_else(|failure| {
             warn!(stream = %target.stream, shard = %shard.id, %failure, "reconcile of replicas failed, retrying");
-            let (stream, work) = (Some(target.stream.as_str()), "changing replicas");
-            self.failures.record(stream, work, &with_causes(&failure), Instant::now());
+            let stream = Some(target.stream.as_str());
+            self.failures.record(stream, WORK, &with_causes(&failure), Instant::now());
             false
         })
     }

@@ -1,6 +1,8 @@
 //! Restarts the pods of a pool for a new pod template. The pool controller calls it.
 //!
 //! The `StatefulSet` has the strategy `OnDelete`: its own rolling update knows neither voters nor disruption budgets.
+//! A partition cannot replace that. It lets pods go only from the last to the first, and `kubectl rollout status` reports
+//! success whenever the pods above it are updated.
 //!
 //! **Invariants.** A pod that may be serving is deleted only if each of its replicated shards keeps a caught-up
 //! majority. A template with which no pod has become ready gets one pod, and no more.
@@ -11,6 +13,6 @@ mod plan;
 mod tracker;
 
 pub(crate) use apply::{restart, stop_rolling_update};
-pub(crate) use observe::{is_observed, rollout_pods};
+pub(crate) use observe::{is_observed, is_ready, rollout_pods};
 pub(crate) use plan::{Step, next_step, tolerates_eviction};
 pub(crate) use tracker::{Rollout, RolloutTracker};

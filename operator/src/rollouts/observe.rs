@@ -60,6 +60,10 @@ fn is_incompatible(pod: Option<&PodSpec>, template: Option<&PodSpec>) -> bool {
     )
 }
 
+pub(crate) fn is_ready(pod: &Pod) -> bool {
+    state(pod) == PodState::Ready
+}
+
 pub(super) fn state(pod: &Pod) -> PodState {
     if pod.metadata.deletion_timestamp.is_some() {
         return PodState::Terminating;

@@ -55,10 +55,7 @@ impl RolloutPod {
                     "pod {pod} cannot start ({reason}): remove the cause, or revert the change"
                 ));
             }
-            PodState::Missing => format!(
-                "pod {pod} is not created: kubectl describe statefulset {}",
-                pod.stateful_set()
-            ),
+            PodState::Missing => return Step::AwaitCreation(pod.clone()),
             PodState::Terminating => format!("pod {pod} is terminating"),
             PodState::NotReady => format!("pod {pod} is not ready"),
             PodState::Ready => format!("pod {pod} does not answer the operator"),
@@ -74,6 +71,8 @@ pub(crate) enum Step {
     Restart(PodName),
     /// With what the rollout waits for.
     Wait(String),
+    /// The `StatefulSet` has not created the pod yet.
+    AwaitCreation(PodName),
     /// Waiting is unlikely to help. With the reason.
     Blocked(String),
 }
@@ -90,12 +89,12 @@ pub(crate) fn next_step(
     }
     let is_template_proven = pods.iter().any(|it| !it.is_outdated && it.is_healthy());
     // A template that cannot be scheduled makes its first pod seem lost, so that pod is still awaited.
-    let is_given_up = |pod: &RolloutPod| {
+    let is_skipped = |pod: &RolloutPod| {
         pod.is_lost && (is_template_proven || pod.state == PodState::Terminating)
     };
     let awaited = pods
         .iter()
-        .filter(|pod| !pod.is_due() && !pod.is_healthy() && !is_given_up(pod))
+        .filter(|pod| !pod.is_due() && !pod.is_healthy() && !is_skipped(pod))
         .min_by_key(|pod| !matches!(pod.state, PodState::Stuck(_)));
     let mut due: Vec<_> = pods.iter().filter(|pod| pod.is_due()).collect();
     due.sort_by_key(|pod| (pod.is_healthy(), Reverse(pod.name.ordinal())));

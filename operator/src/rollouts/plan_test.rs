@@ -33,7 +33,7 @@ fn restarted(descriptions: &[&str]) -> Option<u32> {
     match step(descriptions) {
         Step::Restart(pod) => Some(pod.ordinal()),
         Step::Complete => panic!("{descriptions:?} is not complete"),
-        Step::Wait(_) | Step::Blocked(_) => None,
+        Step::Wait(_) | Step::AwaitCreation(_) | Step::Blocked(_) => None,
     }
 }
 

@@ -13,6 +13,8 @@ use super::plan::{PodState, Step};
 
 /// A rollout that has restarted no pod for this long is reported as blocked.
 const WAIT_MAX: Duration = Duration::from_mins(2);
+/// Kubernetes creates a pod within moments, unless admission rejects it.
+const CREATION_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The state of a pool's rollout, with the texts for its conditions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +44,8 @@ pub(crate) struct RolloutTracker {
     unchanged_since: BTreeMap<String, (Processes, Instant)>,
     /// The start of each rollout, or its last restart of a pod.
     progressed_at: BTreeMap<String, Instant>,
+    /// Since when a rollout has waited for the creation of a pod.
+    missing_since: BTreeMap<String, Instant>,
 }
 
 impl RolloutTracker {
@@ -61,7 +65,19 @@ impl RolloutTracker {
     /// Records the step that was taken.
     pub(crate) fn record(&mut self, pool: &str, step: Step, now: Instant) -> Rollout {
         let progressed_at = self.progressed_at.entry(pool.to_owned()).or_insert(now);
+        let missing_since = self.missing_since.remove(pool).unwrap_or(now);
         match step {
+            Step::AwaitCreation(pod) => {
+                self.missing_since.insert(pool.to_owned(), missing_since);
+                if now < missing_since + CREATION_WAIT_MAX {
+                    return Rollout::Running(format!("pod {pod} is not created yet"));
+                }
+                Rollout::Blocked(format!(
+                    "pod {pod} cannot be created, for example because of a quota, a priority class or Pod Security: \
+                     kubectl describe statefulset {} shows the cause",
+                    pod.stateful_set()
+                ))
+            }
             Step::Complete => {
                 self.progressed_at.remove(pool);
                 Rollout::Complete
@@ -85,6 +101,7 @@ impl RolloutTracker {
 
     pub(crate) fn retain_pools(&mut self, exists: impl Fn(&str) -> bool) {
         self.unchanged_since.retain(|pool, _| exists(pool));
+        self.missing_since.retain(|pool, _| exists(pool));
         self.progressed_at.retain(|pool, _| exists(pool));
     }
 }
@@ -112,6 +129,20 @@ mod tests {
         assert!(!is_blocked(wait(), 1));
         assert!(!is_blocked(Step::Complete, 2));
         assert!(!is_blocked(wait(), 3), "another rollout");
+    }
+
+    #[test]
+    fn a_pod_that_is_not_created_soon_blocks_the_rollout() {
+        let (mut tracker, start) = (RolloutTracker::default(), Instant::now());
+        let mut is_blocked = |step, waits| {
+            let rollout = tracker.record("p", step, start + CREATION_WAIT_MAX * waits);
+            matches!(rollout, Rollout::Blocked(_))
+        };
+        let missing = || Step::AwaitCreation("p-0".parse().expect("a name"));
+        assert!(!is_blocked(missing(), 0));
+        assert!(is_blocked(missing(), 1));
+        assert!(!is_blocked(Step::Wait("not ready".to_owned()), 2));
+        assert!(!is_blocked(missing(), 3), "the next pod");
     }
 
     #[test]

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find, record};
-use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_crds::{DataStream, ShardPool, Time};
-use anabranch_domain::catalog::Stream;
+use anabranch_crds::data_stream::{AutoscalingStatus, DataStreamStatus, StreamCounts, StreamPhase};
+use anabranch_crds::{DataStream, ShardPool, Time, labels};
+use anabranch_domain::catalog::{Stream, StreamStatus};
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{ShardLogs as _, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
@@ -19,15 +19,17 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::adoption::{Adoption, LogPresence, adoption_message, check_adoption};
-use super::observe::stream_health;
+use super::moving::observe_move;
+use super::observe::{stream_health, unknown_key};
+use super::own_pool::reopen_own_pool;
 use super::plan::Decision;
-use super::reconcile::{StreamController, pool};
-use super::status::{ObservedHealth, conditions};
+use super::reconcile::{PlacementSpec, StreamController, pool};
+use super::status::{ObservedHealth, conditions, with_health};
 use crate::events::{EventMessage, Severity, condition_events};
 use crate::health::HealthReport;
 use crate::pools::Conditions;
 use crate::recovery::Start;
-use crate::resources::{selector_text, set_name};
+use crate::resources::selector_text;
 
 const CONCURRENT_REQUESTS: usize = 8;
 /// A pod is unreachable if it does not answer within this time.
@@ -42,6 +44,12 @@ pub(super) async fn create_or_adopt(
     let created = match streams.recovery.prepare(object, &pool(object)).await? {
         Start::Ready(created) => created,
         Start::Waiting(text) => return Ok(Decision::AwaitAdoption(text)),
+        Start::NeedsOwnPool(size) => {
+            reopen_own_pool(streams, object, size).await?;
+            return Ok(Decision::AwaitAdoption(format!(
+                "starting the pods of ShardPool {name}: their volumes may have records of this stream"
+            )));
+        }
         Start::Refused(text) => return Ok(Decision::CannotAdopt(text)),
     };
     let retained = catalog.retained_shards(&name)?;
@@ -74,7 +82,7 @@ pub(super) async fn create_or_adopt(
         .collect()
         .await;
     let stream = object.spec.stream_name.as_deref().unwrap_or(&name);
-    match check_adoption(&name, stream, &pool(object), &retained) {
+    match check_adoption(&name, stream, &retained) {
         Adoption::Waiting(text) => Ok(Decision::AwaitAdoption(text)),
         Adoption::Ready if !has_current_pods(streams, object, &retained).await? => {
             let text = "adopting the records of the deleted stream: waiting until Kubernetes has replaced its pods";
@@ -111,24 +119,31 @@ async fn has_current_pods(
     let pools = kube::Api::<ShardPool>::namespaced(client.clone(), namespace);
     let sets = kube::Api::<StatefulSet>::namespaced(client.clone(), namespace);
     let pods = kube::Api::<Pod>::namespaced(client.clone(), namespace);
-    let name = pool(object);
-    let (Some(pool), Some(set)) = (
-        pools.get_metadata_opt(&name).await?,
-        sets.get_metadata_opt(&set_name(&name)).await?,
-    ) else {
-        return Ok(false);
-    };
-    // A pool without an owner stays, also if it is the stream's own.
-    let is_own = object.spec.pool.is_none() && !pool.owner_references().is_empty();
-    if (is_own && !is_owned(&pool.metadata, &object.metadata))
-        || !is_owned(&set.metadata, &pool.metadata)
-    {
-        return Ok(false);
-    }
     let replicas = retained.iter().flat_map(|(it, _)| &it.shard.replicas);
+    let mut checked_sets = BTreeSet::new();
     for replica in replicas.collect::<BTreeSet<_>>() {
-        let pod = pods.get_metadata_opt(replica.as_str()).await?;
-        if !pod.is_some_and(|pod| is_owned(&pod.metadata, &set.metadata)) {
+        let (Some(pod), Some(set)) = (
+            pods.get_metadata_opt(replica.as_str()).await?,
+            sets.get_metadata_opt(replica.stateful_set()).await?,
+        ) else {
+            return Ok(false);
+        };
+        if !is_owned(&pod.metadata, &set.metadata) {
+            return Ok(false);
+        }
+        if !checked_sets.insert(replica.stateful_set()) {
+            continue;
+        }
+        let Some(name) = set.labels().get(labels::POOL) else {
+            return Ok(false);
+        };
+        let is_current = pools.get_metadata_opt(name).await?.is_some_and(|pool| {
+            // A pool without an owner stays, also if it is the stream's own.
+            let is_own = *name == object.name_any() && !pool.owner_references().is_empty();
+            (!is_own || is_owned(&pool.metadata, &object.metadata))
+                && is_owned(&set.metadata, &pool.metadata)
+        });
+        if !is_current {
             return Ok(false);
         }
     }
@@ -141,21 +156,87 @@ fn is_owned(object: &ObjectMeta, owner: &ObjectMeta) -> bool {
     object.deletion_timestamp.is_none() && owners.any(|it| Some(&it.uid) == owner.uid.as_ref())
 }
 
+/// `generation` is that of the spec that `decision` and `pools` follow from.
 pub(super) async fn write_status(
     streams: &StreamController,
-    name: &str,
+    (name, generation): (&str, Option<i64>),
     decision: &Decision,
     pools: Option<&Conditions>,
-    report: &HealthReport,
 ) -> anyhow::Result<()> {
-    // The reconcile may have changed the object, so the status is based on the current one.
-    let Some(object) = &streams.catalog.object(name) else {
+    // The reconcile may have changed the object, and may have taken long. So the status is based on the current state.
+    let (Some(object), Some(report)) = (&streams.catalog.object(name), streams.health.latest())
+    else {
         return Ok(());
     };
+    // `kubectl wait` would take the conditions for those of the newer spec.
+    if object.metadata.generation != generation {
+        return Ok(());
+    }
     let stream = streams.catalog.stream_of(name);
+    let mut health = observed_health(streams, object, stream.as_deref(), pools, &report);
+    let (desired, no_pools) = (PlacementSpec::of(object), Conditions::new());
+    let moving = stream.as_ref().and_then(|stream| {
+        let voters = streams.catalog.reported_voters(&stream.name);
+        let is_unreachable = |pod: &_| report.unreachable.contains(pod);
+        observe_move(
+            stream,
+            &voters,
+            &desired,
+            pools.unwrap_or(&no_pools),
+            is_unreachable,
+        )
+    });
+    let pool = match moving {
+        Some(moving) => {
+            health.moves = Some(moving.progress);
+            moving.from.or_else(|| object.status.as_ref()?.pool.clone())
+        }
+        None => None,
+    };
+    let pool = pool.unwrap_or(desired.pool);
+    patch_status(streams, object, stream.as_deref(), decision, &health, pool).await
+}
+
+/// Writes only the conditions that follow from the health of the shards. Waits for no other write.
+pub(super) async fn write_health(
+    streams: &StreamController,
+    name: &str,
+    pools: Option<&Conditions>,
+) -> anyhow::Result<()> {
+    let catalog = &streams.catalog;
+    let (Some(object), Some(stream), Some(report)) = (
+        catalog.object(name),
+        catalog.stream_of(name),
+        streams.health.latest(),
+    ) else {
+        return Ok(());
+    };
+    let health = observed_health(streams, &object, Some(&stream), pools, &report);
+    let previous = object.status.as_ref();
+    let previous = previous.map_or(&[][..], |status| &status.conditions);
+    let now = Time::from_millis(SystemClock.now().as_millis())?;
+    let conditions = with_health(previous, &stream, &health, now);
+    if conditions != previous && catalog.write_conditions(&object, &conditions).await? {
+        for message in condition_events(previous, &conditions) {
+            streams.events.emit(&object.object_ref(&()), message);
+        }
+    }
+    Ok(())
+}
+
+fn observed_health(
+    streams: &StreamController,
+    object: &DataStream,
+    stream: Option<&Stream>,
+    pools: Option<&Conditions>,
+    report: &HealthReport,
+) -> ObservedHealth {
     let factor = object.spec.replication.factor;
-    let health = stream.as_ref().map(|it| stream_health(it, factor, report));
+    let health = stream.map(|it| stream_health(it, factor, report));
     let mut health = health.unwrap_or_default();
+    if let (None, Some(stream)) = (&health.not_ready, stream) {
+        health.not_ready = unknown_key(stream, report, &streams.disks.key_ids());
+    }
     let of_pool = pools.and_then(|all| all.get(&pool(object)));
     let problem = of_pool.and_then(|it| find(it, ConditionType::Degraded));
     health.pool_problem = problem
@@ -174,7 +255,7 @@ pub(super) async fn write_status(
             && object.spec.pool.is_none()
     });
     health.moves = moves.map(|it| it.message.clone());
-    patch_status(streams, object, stream.as_deref(), decision, &health).await
+    health
 }
 
 const AUTOSCALER_CONDITIONS: [ConditionType; 3] = [
@@ -183,12 +264,14 @@ const AUTOSCALER_CONDITIONS: [ConditionType; 3] = [
     ConditionType::HotKey,
 ];
 
+/// `pool` is the one that a moving stream leaves.
 async fn patch_status(
     streams: &StreamController,
     object: &DataStream,
     stream: Option<&Stream>,
     decision: &Decision,
     health: &ObservedHealth,
+    pool: String,
 ) -> anyhow::Result<()> {
     let now = Time::from_millis(SystemClock.now().as_millis())?;
     let mut conditions = conditions(object, stream, decision, health, now);
@@ -203,8 +286,10 @@ async fn patch_status(
     }
     streams.recovery.amend(object, &mut conditions, now);
     let previous = object.status.clone().unwrap_or_default();
-    let pool = pool(object);
     let mut status = json!({});
+    if let Some((phase, shards)) = stream.and_then(|it| missed_summary(it, &previous)) {
+        (status["phase"], status["shards"]) = (json!(phase), json!(shards));
+    }
     if conditions != previous.conditions {
         status["conditions"] = json!(conditions);
     }
@@ -248,6 +333,28 @@ async fn patch_status(
     Ok(())
 }
 
+/// The phase and the numbers of shards, if `status` has others. They are the last write of a change of the catalog, which a
+/// conflict or a restart can lose: the change is complete without it, and is not repeated.
+fn missed_summary(
+    stream: &Stream,
+    status: &DataStreamStatus,
+) -> Option<(StreamPhase, StreamCounts)> {
+    let phase = match stream.status {
+        StreamStatus::Active => StreamPhase::Active,
+        StreamStatus::Updating => StreamPhase::Updating,
+        StreamStatus::Creating | StreamStatus::Deleting => return None,
+    };
+    let closed = stream.shards.values().filter(|it| it.status.is_closed());
+    let shards = StreamCounts {
+        open: stream.open_shard_count(),
+        closed: u32::try_from(closed.count()).unwrap_or(u32::MAX),
+    };
+    // The catalog reads `Creating` from the status, so only its own change ends that phase.
+    let is_missed =
+        status.phase != StreamPhase::Creating && (status.phase, status.shards) != (phase, shards);
+    is_missed.then_some((phase, shards))
+}
+
 /// `status.autoscaling` as a merge patch that removes absent fields.
 fn autoscaling_patch(status: &AutoscalingStatus) -> Value {
     let mut patch = json!({
@@ -258,4 +365,29 @@ fn autoscaling_patch(status: &AutoscalingStatus) -> Value {
         fields.extend(present);
     }
     patch
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::fixture::Observer;
+
+    #[test]
+    fn a_status_that_missed_the_end_of_a_reshard_is_corrected() {
+        let observer = Observer::new();
+        let missed = |phase, open| {
+            let status = DataStreamStatus {
+                phase,
+                shards: StreamCounts { open, closed: 0 },
+                ..DataStreamStatus::default()
+            };
+            missed_summary(observer.stream(), &status).map(|(phase, shards)| (phase, shards.open))
+        };
+        assert_eq!(
+            missed(StreamPhase::Updating, 2),
+            Some((StreamPhase::Active, 1))
+        );
+        assert_eq!(missed(StreamPhase::Active, 1), None);
+        assert_eq!(missed(StreamPhase::Creating, 0), None);
+    }
 }

@@ -1,13 +1,14 @@
 //! Derives the health of a stream from that of its shards. Pure.
 
+use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::health::Writes;
 
 use super::status::ObservedHealth;
+use crate::disks::KeyIds;
 use crate::health::HealthReport;
 use crate::health::conditions::{list, not_ready, under_replication};
 
-/// Shards that are newer than `report` do not count.
 pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport) -> ObservedHealth {
     if !stream.is_serving() {
         return ObservedHealth::default();
@@ -20,7 +21,11 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
     };
     let pods = shards.iter().flat_map(|it| &it.shard.replicas);
     let low_disks = pods.filter(|pod| report.pods.get(*pod).is_some_and(|it| it.is_storage_low));
+    let open = stream.shards.values().filter(|it| it.status.is_routable());
+    let observed = open.map(|it| report.shards.get(&it.uid));
+    let unobserved = observed.filter(|it| it.is_none_or(|it| !it.has_accepted_writes));
     ObservedHealth {
+        unobserved: u32::try_from(unobserved.count()).unwrap_or(u32::MAX),
         not_ready: not_ready(&shards),
         lost: with(Writes::Lost),
         majority_lost: with(Writes::MajorityLost),
@@ -28,6 +33,28 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
         under_replication: under_replication(shards.iter().map(|it| (*it, factor))),
         ..ObservedHealth::default()
     }
+}
+
+/// `Ready=False`, if a pod that leads an open shard has no key for the key id of the stream.
+pub(super) fn unknown_key(
+    stream: &Stream,
+    report: &HealthReport,
+    key_ids: &KeyIds,
+) -> Option<ConditionUpdate> {
+    let id = stream.encryption.as_ref()?;
+    let open = stream.shards.values().filter(|it| it.status.is_routable());
+    let leaders = open.filter_map(|it| report.shards.get(&it.uid)?.health.leader.as_ref());
+    let lacking = leaders.filter(|pod| {
+        let ids = key_ids.get(*pod);
+        ids.is_some_and(|ids| !ids.iter().any(|it| it == id.as_str()))
+    });
+    let pods = list(lacking.map(ToString::to_string));
+    (!pods.is_empty()).then(|| {
+        let text = format!(
+            "the key file of {pods} has no key for the key ID {id}, so puts fail: add the key, or change spec.encryption"
+        );
+        ConditionUpdate::does_not_hold(ConditionType::Ready, Reason::ReferenceNotFound, text)
+    })
 }
 
 /// A shard's ID and hash key range.
@@ -38,10 +65,10 @@ fn describe_shard(shard: &Shard) -> String {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_crds::condition::Reason;
+    use std::sync::Arc;
 
     use super::*;
-    use crate::health::fixture::{Observer, pod};
+    use crate::health::fixture::{Observer, empty_catalog, pod};
 
     fn lasting(mut observer: Observer, factor: u32) -> ObservedHealth {
         let report = observer.rounds(3);
@@ -51,6 +78,24 @@ mod tests {
     #[test]
     fn a_healthy_stream_has_no_problem() {
         assert_eq!(lasting(Observer::new(), 3), ObservedHealth::default());
+    }
+
+    #[test]
+    fn a_shard_counts_as_observed_when_it_has_accepted_writes() {
+        let mut observer = Observer::new();
+        let unobserved = |observer: &mut Observer| {
+            let report = observer.rounds(1);
+            stream_health(observer.stream(), 3, &report).unobserved
+        };
+        observer.catalog_before = Arc::new(empty_catalog());
+        assert_eq!(unobserved(&mut observer), 1, "it is newer than the answers");
+        observer.catalog_before = Arc::clone(&observer.catalog);
+        observer.replica(0).leader = None;
+        assert_eq!(unobserved(&mut observer), 1, "it has no leader yet");
+        observer.replica(0).leader = Some(pod(0));
+        assert_eq!(unobserved(&mut observer), 0);
+        observer.replica(0).leader = None;
+        assert_eq!(unobserved(&mut observer), 0, "a later election");
     }
 
     #[test]

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_crds::DataStream;
+use anabranch_crds::condition::{ConditionType, Reason, find};
 use anabranch_domain::catalog::ScaleStream;
 use anabranch_process::Entropy;
 use anabranch_shard_api::RemoteShards;
@@ -14,7 +15,7 @@ use futures_util::stream::{self, StreamExt as _};
 use kube::ResourceExt as _;
 use tracing::{info, warn};
 
-use super::apply::{create_or_adopt, write_status};
+use super::apply::{create_or_adopt, write_health, write_status};
 use super::internal_state::{follow_factor, highest_factor};
 use super::own_pool::{Refusal, apply_own_pool};
 use super::plan::{Decision, decide};
@@ -51,6 +52,21 @@ pub struct StreamController {
     pub apply_cache: ApplyCache,
 }
 
+impl StreamController {
+    /// Updates the conditions of all streams that follow from the health of their shards.
+    pub async fn write_health(&self, pools: Option<&Conditions>) {
+        let objects = self.catalog.data_streams();
+        let writes = objects.iter().map(|object| async move {
+            let name = object.name_any();
+            if let Err(failure) = write_health(self, &name, pools).await {
+                warn!(stream = name, %failure, "status of stream not written, retrying");
+            }
+        });
+        let writes = stream::iter(writes.collect::<Vec<_>>());
+        writes.buffer_unordered(CONCURRENT_STREAMS).count().await;
+    }
+}
+
 /// Where the shards of a stream are placed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlacementSpec {
@@ -74,6 +90,8 @@ pub struct ReconciledStreams {
     /// By stream name.
     pub placements: BTreeMap<String, PlacementSpec>,
     decisions: Vec<(String, Decision)>,
+    /// The generation of each object when it was reconciled.
+    generations: BTreeMap<String, Option<i64>>,
     /// The errors of the objects without a decision.
     errors: Vec<(String, String)>,
 }
@@ -89,6 +107,7 @@ pub async fn reconcile(
         streams.catalog.data_streams(),
         streams.catalog.pending_reshards(),
     );
+    let (start, starting) = (Instant::now(), "starting a Reshard");
     for reshard in pending {
         match streams.catalog.accept_reshard(&reshard).await {
             Ok(None) => {}
@@ -101,26 +120,29 @@ pub async fn reconcile(
             }
             Err(failure) => {
                 warn!(reshard, %failure, "reshard not started, retrying");
-                let (work, error) = ("starting a Reshard", format!("{reshard}: {failure}"));
-                streams.failures.record(None, work, &error, Instant::now());
+                let error = format!("{reshard}: {failure}");
+                streams
+                    .failures
+                    .record(None, starting, &error, Instant::now());
             }
         }
     }
+    streams.failures.end_round(starting, start);
     let named_pools = objects.iter().filter_map(|it| it.spec.pool.as_ref());
     let named_pools: BTreeSet<_> = named_pools.collect();
     let highest = highest_factor(objects.iter());
+    let raising = "raising the replication factor";
     for object in &objects {
         if let Err(failure) = follow_factor(streams, object, highest).await {
             warn!(%failure, "replication factor of internal state not raised, retrying");
-            let (stream, work) = (
-                object.spec.stream_name.as_deref(),
-                "raising the replication factor",
-            );
+            let error = with_causes(&failure);
+            let stream = object.spec.stream_name.as_deref();
             streams
                 .failures
-                .record(stream, work, &failure, Instant::now());
+                .record(stream, raising, &error, Instant::now());
         }
     }
+    streams.failures.end_round(raising, start);
     // Collected first: the future would not be `Send` with a closure inside the stream.
     let reconciles = objects.iter().map(|object| async {
         let name = object.name_any();
@@ -135,7 +157,7 @@ pub async fn reconcile(
             Ok(decision) => decisions.extend(decision.map(|decision| (name, decision))),
             Err(failure) => {
                 warn!(stream = name, %failure, "reconcile of stream failed, retrying");
-                errors.push((name, failure.to_string()));
+                errors.push((name, with_causes(failure.as_ref())));
             }
         }
     }
@@ -146,8 +168,12 @@ pub async fn reconcile(
             PlacementSpec::of(object),
         )
     });
+    let generations = objects
+        .iter()
+        .map(|it| (it.name_any(), it.metadata.generation));
     ReconciledStreams {
         placements: placements.collect(),
+        generations: generations.collect(),
         decisions,
         errors,
     }
@@ -160,14 +186,16 @@ pub async fn write_statuses(
     pools: Option<&Conditions>,
 ) {
     // The first report starts another reconcile.
-    let Some(report) = &streams.health.latest() else {
+    if streams.health.latest().is_none() {
         return;
-    };
+    }
+    let generations = &reconciled.generations;
     let writes = reconciled
         .decisions
         .iter()
         .map(|(name, decision)| async move {
-            if let Err(failure) = write_status(streams, name, decision, pools, report).await {
+            let generation = generations.get(name).copied().flatten();
+            if let Err(failure) = write_status(streams, (name, generation), decision, pools).await {
                 warn!(stream = name, %failure, "status of stream not written, retrying");
             }
         });
@@ -197,6 +225,10 @@ pub(super) fn pool(object: &DataStream) -> String {
         .unwrap_or_else(|| object.name_any())
 }
 
+fn current_pool(object: &DataStream) -> Option<&String> {
+    object.status.as_ref()?.pool.as_ref()
+}
+
 /// `is_pool_shared` says that other streams name the pool with the name of this object.
 async fn reconcile_stream(
     streams: &StreamController,
@@ -220,6 +252,11 @@ async fn reconcile_stream(
                     "ShardPool {name} was not created for this stream: create the DataStream with another name, or with pool: {name}"
                 ));
             }
+            Some(Refusal::NameTaken) if current_pool(object).is_some_and(|it| *it != name) => {
+                decision = Decision::InvalidSpec(format!(
+                    "ShardPool {name} was not created for this stream: set pool to the pool that the stream is to use"
+                ));
+            }
             Some(Refusal::NameTaken) | None => {}
         }
     }
@@ -229,8 +266,22 @@ async fn reconcile_stream(
         && !all.contains_key(pool)
     {
         decision = Decision::ReferenceNotFound(format!(
-            "ShardPool {pool} does not exist: create it again, and its pods find the records on their volumes"
+            "ShardPool {pool} does not exist: create it, or correct pool. The records stay on their volumes"
         ));
+    }
+    if let (Some(stream), Some(all)) = (stream.as_ref().filter(|it| it.is_serving()), pools)
+        && !matches!(decision, Decision::InvalidSpec(_) | Decision::Release)
+        && all.contains_key(&pool(object))
+    {
+        let is_paused = |pool: &str| {
+            let reconciled = all
+                .get(pool)
+                .and_then(|it| find(it, ConditionType::Reconciled));
+            reconciled.is_some_and(|it| it.reason == Reason::Paused)
+        };
+        catalog
+            .assign_pool(&stream.name, &pool(object), is_paused)
+            .await?;
     }
     if decision == Decision::Create {
         decision = match (&object.spec.pool, pools) {

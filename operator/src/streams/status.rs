@@ -1,17 +1,20 @@
 //! Builds the conditions of a `DataStream`. Pure.
 
-use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, record};
+use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, find, record};
 use anabranch_crds::schedule::Schedule;
 use anabranch_crds::{DataStream, Time};
 use anabranch_domain::catalog::{Stream, StreamStatus};
 
 use super::plan::Decision;
+use crate::health::conditions::amend;
 
 /// The observed state of a stream, apart from its catalog entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ObservedHealth {
     /// The condition `Ready`, if shards refuse writes.
     pub(super) not_ready: Option<ConditionUpdate>,
+    /// The number of open shards that have not been seen to accept writes yet.
+    pub(super) unobserved: u32,
     /// Shards of which no replica has the log, with their hash key ranges.
     pub(super) lost: String,
     /// The same, if a minority has it.
@@ -22,7 +25,7 @@ pub(super) struct ObservedHealth {
     pub(super) under_replication: Option<String>,
     /// The condition `Degraded` of the stream's pool, if it is true.
     pub(super) pool_problem: Option<(Reason, String)>,
-    /// Moves in the stream's own pool.
+    /// Its move to another pool, or moves in its own pool.
     pub(super) moves: Option<String>,
 }
 
@@ -39,12 +42,13 @@ pub(super) fn conditions(
         .map(|status| status.conditions.clone())
         .unwrap_or_default();
     let generation = object.metadata.generation;
+    let before = find(&conditions, ConditionType::Ready).map(|it| it.reason);
     for update in [
         valid(decision),
-        ready(stream, decision, health),
+        ready(stream, decision, health, before),
         progressing(stream, decision, health),
         data_lost(health),
-        degraded(health),
+        degraded(stream, health),
         storage_low(health),
     ] {
         record(&mut conditions, update, generation, now);
@@ -54,6 +58,50 @@ pub(super) fn conditions(
         None => conditions.retain(|it| it.kind != ConditionType::ScheduleValid),
     }
     conditions
+}
+
+/// `conditions` with the current health, and nothing else changed. Only a reconcile ends a creation or an adoption.
+pub(super) fn with_health(
+    conditions: &[Condition],
+    stream: &Stream,
+    health: &ObservedHealth,
+    now: Time,
+) -> Vec<Condition> {
+    let before = find(conditions, ConditionType::Ready).map(|it| it.reason);
+    let mut conditions = conditions.to_vec();
+    if stream.is_serving() && before.is_some_and(follows_from_health) {
+        for update in [
+            ready_while_serving(stream, health, before),
+            data_lost(health),
+            degraded(Some(stream), health),
+            storage_low(health),
+        ] {
+            // Without a fault, a new text is not worth a conflict with the writes of a reshard.
+            let is_unchanged =
+                find(&conditions, update.kind).is_some_and(|it| it.reason == update.reason);
+            if !(is_unchanged && matches!(update.reason, Reason::AsExpected | Reason::NotDetected))
+            {
+                amend(&mut conditions, update, now);
+            }
+        }
+    } else if stream.status == StreamStatus::Creating && before.is_none() {
+        // The first reconcile of a stream with hundreds of shards takes long.
+        let creating = ready(Some(stream), &Decision::None, health, None);
+        amend(&mut conditions, creating, now);
+    }
+    conditions
+}
+
+/// Whether `Ready` has this reason only in a stream that serves.
+fn follows_from_health(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::AsExpected
+            | Reason::NoLeader
+            | Reason::DiskLost
+            | Reason::BelowReserve
+            | Reason::ReferenceNotFound
+    )
 }
 
 /// `None` for a stream without a schedule.
@@ -91,7 +139,13 @@ fn valid(decision: &Decision) -> ConditionUpdate {
     }
 }
 
-fn ready(stream: Option<&Stream>, decision: &Decision, health: &ObservedHealth) -> ConditionUpdate {
+/// `before` is the reason that the condition has now.
+fn ready(
+    stream: Option<&Stream>,
+    decision: &Decision,
+    health: &ObservedHealth,
+    before: Option<Reason>,
+) -> ConditionUpdate {
     let kind = ConditionType::Ready;
     let Some(stream) = stream else {
         return match decision {
@@ -121,11 +175,35 @@ fn ready(stream: Option<&Stream>, decision: &Decision, health: &ObservedHealth) 
             ConditionUpdate::does_not_hold(kind, Reason::Deleting, "the stream is being deleted")
         }
         StreamStatus::Active | StreamStatus::Updating => {
-            health.not_ready.clone().unwrap_or_else(|| {
-                let text = format!("all {} open shards take puts", stream.open_shard_count());
-                ConditionUpdate::holds(kind, Reason::AsExpected, text)
-            })
+            ready_while_serving(stream, health, before)
         }
+    }
+}
+
+/// Shards that are not observed yet leave the status as it is: a new stream waits for them, and a reshard does not flap.
+fn ready_while_serving(
+    stream: &Stream,
+    health: &ObservedHealth,
+    before: Option<Reason>,
+) -> ConditionUpdate {
+    if let Some(not_ready) = &health.not_ready {
+        return not_ready.clone();
+    }
+    let (kind, open) = (ConditionType::Ready, stream.open_shard_count());
+    if health.unobserved == 0 {
+        let text = format!("all {open} open shards take puts");
+        return ConditionUpdate::holds(kind, Reason::AsExpected, text);
+    }
+    let text = format!(
+        "{} of {open} open shards take puts, and the others are not observed yet",
+        open.saturating_sub(health.unobserved)
+    );
+    match before {
+        Some(Reason::AsExpected) => ConditionUpdate::holds(kind, Reason::AsExpected, text),
+        Some(reason) if reason == Reason::Adopting || follows_from_health(reason) => {
+            ConditionUpdate::does_not_hold(kind, reason, text)
+        }
+        _ => ConditionUpdate::does_not_hold(kind, Reason::Creating, text),
     }
 }
 
@@ -178,7 +256,7 @@ fn progressing(
     }
 }
 
-fn degraded(health: &ObservedHealth) -> ConditionUpdate {
+fn degraded(stream: Option<&Stream>, health: &ObservedHealth) -> ConditionUpdate {
     let kind = ConditionType::Degraded;
     match (&health.under_replication, &health.pool_problem) {
         (Some(own), Some((_, of_pool))) => {
@@ -186,6 +264,10 @@ fn degraded(health: &ObservedHealth) -> ConditionUpdate {
         }
         (Some(own), None) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, own.clone()),
         (None, Some((reason, text))) => ConditionUpdate::holds(kind, *reason, text.clone()),
+        (None, None) if health.unobserved > 0 || !stream.is_some_and(Stream::is_serving) => {
+            let text = "no observed shard lacks a replica";
+            ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text)
+        }
         (None, None) => ConditionUpdate::does_not_hold(
             kind,
             Reason::NotDetected,
@@ -245,15 +327,56 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
 #[cfg(test)]
 mod tests {
     use anabranch_crds::DataStreamSpec;
-    use anabranch_crds::condition::{find, holds};
+    use anabranch_crds::condition::holds;
 
     use super::*;
+    use crate::health::fixture::Observer;
 
     fn conditions_of(decision: &Decision, health: &ObservedHealth) -> Vec<Condition> {
         let spec: DataStreamSpec = serde_json::from_str("{}").expect("a spec");
         let object = DataStream::new("clicks", spec);
         let now = Time::from_millis(1_000).expect("a time");
         conditions(&object, None, decision, health, now)
+    }
+
+    #[test]
+    fn a_new_stream_waits_for_its_shards_to_be_observed_and_a_reshard_does_not_flap() {
+        let observer = Observer::new();
+        let mut object = DataStream::new("clicks", DataStreamSpec::default());
+        let now = Time::from_millis(1_000).expect("a time");
+        let unknown = "0 of 1 open shards take puts, and the others are not observed yet";
+        for (unobserved, is_ready, text) in [
+            (1, false, unknown),
+            (1, false, unknown),
+            (0, true, "all 1 open shards take puts"),
+            (1, true, unknown),
+        ] {
+            let health = ObservedHealth {
+                unobserved,
+                ..ObservedHealth::default()
+            };
+            let stream = Some(observer.stream());
+            let next = conditions(&object, stream, &Decision::None, &health, now);
+            assert_eq!(holds(&next, ConditionType::Ready), is_ready);
+            let ready = find(&next, ConditionType::Ready).expect("a condition");
+            assert_eq!(ready.message, text);
+            object.status.get_or_insert_default().conditions = next;
+        }
+    }
+
+    #[test]
+    fn between_reconciles_only_faults_and_their_end_are_written() {
+        let (observer, now) = (Observer::new(), Time::from_millis(1_000).expect("a time"));
+        let object = DataStream::new("clicks", DataStreamSpec::default());
+        let (stream, mut health) = (observer.stream(), ObservedHealth::default());
+        let healthy = conditions(&object, Some(stream), &Decision::None, &health, now);
+        health.unobserved = 1;
+        assert_eq!(with_health(&healthy, stream, &health, now), healthy);
+        health.under_replication = Some("2 of 3".to_owned());
+        let degraded = with_health(&healthy, stream, &health, now);
+        assert!(holds(&degraded, ConditionType::Degraded));
+        let healed = with_health(&degraded, stream, &ObservedHealth::default(), now);
+        assert_eq!(healed, healthy);
     }
 
     #[test]

@@ -47,10 +47,10 @@ pub struct Reconciler {
     /// Closed shards whose closing time is from a clock that was ahead, and when they were first seen.
     closed_in_future: HashMap<StreamUid, HashMap<ShardUid, Timestamp>>,
     tasks: JoinSet<TaskResult>,
-    on_failure: Box<FailureObserver>,
+    on_attempt: Box<AttemptObserver>,
 }
 
-type FailureObserver = dyn Fn(&StreamName, &TaskError) + Send + Sync;
+type AttemptObserver = dyn Fn(&StreamName, Option<&TaskError>) + Send + Sync;
 
 struct TaskResult {
     context: TaskContext,
@@ -84,17 +84,17 @@ impl Reconciler {
             failures: HashMap::new(),
             closed_in_future: HashMap::new(),
             tasks: JoinSet::new(),
-            on_failure: Box::new(|_, _| {}),
+            on_attempt: Box::new(|_, _| {}),
         }
     }
 
-    /// Calls `observer` after each failed attempt of a task.
+    /// Calls `observer` after each attempt of a task, with its error if it has failed.
     #[must_use]
-    pub fn on_failure(
+    pub fn on_attempt(
         mut self,
-        observer: impl Fn(&StreamName, &TaskError) + Send + Sync + 'static,
+        observer: impl Fn(&StreamName, Option<&TaskError>) + Send + Sync + 'static,
     ) -> Self {
-        self.on_failure = Box::new(observer);
+        self.on_attempt = Box::new(observer);
         self
     }
 
@@ -234,6 +234,9 @@ impl Reconciler {
             Err(failure) => std::panic::resume_unwind(failure.into_panic()),
         };
         self.busy.remove(&context.uid);
+        let failure = outcome.as_ref().err();
+        let failure = failure.filter(|it| !matches!(it, TaskError::HasRecords));
+        (self.on_attempt)(&context.name, failure);
         let mut at = Instant::now();
         match outcome {
             Ok(()) => {
@@ -255,7 +258,6 @@ impl Reconciler {
 
     /// Counts and logs a failure. Returns the time until the next attempt.
     fn backoff(&mut self, context: &TaskContext, failure: &TaskError) -> Duration {
-        (self.on_failure)(&context.name, failure);
         let failures = self.failures.entry(context.uid).or_default();
         *failures += 1;
         // Logs the failures 1, 2, 4, 8, …, so that a permanent failure does not flood the log.

@@ -1,0 +1,34 @@
+//! The text of an error for a condition or a log.
+
+use std::error::Error;
+use std::iter::successors;
+
+/// The text of an error, followed by those of its sources.
+pub fn with_causes(error: &(dyn Error + 'static)) -> String {
+    // These repeat their source, and `Api` adds a debug dump of it.
+    let is_wrapper = |it: &(dyn Error + 'static)| {
+        matches!(
+            it.downcast_ref(),
+            Some(kube::Error::Api(_) | kube::Error::Service(_))
+        )
+    };
+    let causes = successors(Some(error), |it| (*it).source());
+    let causes = causes.filter(|it| !is_wrapper(*it));
+    causes
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn a_rejection_is_named_once() {
+        let error = kube::Error::Api(Status::failure("too much memory", "Invalid").boxed());
+        assert_eq!(with_causes(&error), "too much memory: Invalid");
+    }
+}

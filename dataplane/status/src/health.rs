@@ -23,6 +23,8 @@ const EXPIRY_MIN: Duration = Duration::from_hours(4);
 /// What is known about a stream.
 pub(crate) struct Facts<'a> {
     pub(crate) status: StreamStatus,
+    /// Why the manifest of the stream is not applied.
+    pub(crate) rejection: Option<&'a str>,
     pub(crate) retention_hours: u32,
     pub(crate) rates: Rates,
     pub(crate) shards: &'a [ShardStatus],
@@ -35,7 +37,8 @@ pub(crate) struct Facts<'a> {
 
 /// All problems, the worst first.
 pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
-    let mut problems: Vec<Problem> = lifecycle(facts.status).into_iter().collect();
+    let rejected = facts.rejection.map(|text| rejected(facts.status, text));
+    let mut problems = Vec::from_iter(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
     problems.extend(write_load(facts));
     let retention = Duration::from_secs(u64::from(facts.retention_hours) * 3_600);
@@ -113,6 +116,20 @@ fn hottest_shard(rates: Rates, shards: &[ShardStatus]) -> Option<&ShardStatus> {
 /// The shard that the advice about the write load is for, if it is at or near its limit.
 pub(crate) fn overloaded_shard(rates: Rates, shards: &[ShardStatus]) -> Option<&ShardStatus> {
     hottest_shard(rates, shards).filter(|it| is_throttled(rates) || it.load >= HIGH_LOAD)
+}
+
+fn rejected(status: StreamStatus, reason: &str) -> Problem {
+    let (level, effect) = match status {
+        StreamStatus::Creating => (Level::Error, "The stream cannot be created"),
+        _ => (Level::Warning, "The spec is not applied"),
+    };
+    Problem {
+        level,
+        text: format!("{effect}: {reason}."),
+        advice: "`kubectl describe datastream` shows this as the condition Valid.".to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    }
 }
 
 fn lifecycle(status: StreamStatus) -> Option<Problem> {
@@ -357,6 +374,7 @@ mod tests {
     fn facts(shards: &[ShardStatus], throttled_records: f64) -> Facts<'_> {
         Facts {
             status: StreamStatus::Active,
+            rejection: None,
             retention_hours: 24,
             rates: Rates {
                 incoming_records: 900.0,

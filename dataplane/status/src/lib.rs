@@ -42,6 +42,7 @@ pub struct Sources<'a> {
     pub snapshot: &'a Snapshot,
     pub catalog: &'a dyn Catalog,
     pub shards: &'a dyn ShardClient,
+    pub keys: &'a anabranch_shard_api::KeyFile,
     pub now: Timestamp,
 }
 
@@ -60,6 +61,7 @@ impl Sources<'_> {
         let health = self.shards.health(self.snapshot, self.now);
         let (health, of_pods) = tokio::join!(health, self.shards.server_problems(self.snapshot));
         let problems = of_pods.into_iter().chain(pods::shard_problems(&health));
+        let problems = problems.chain(servers::unknown_keys(self.snapshot, self.keys));
         servers::with_tables(self.snapshot, problems.collect(), readers.unavailable)
     }
 

@@ -132,7 +132,9 @@ pub(crate) async fn status(
         Some(shard) => heaviest_share(sources, stream, shard).await,
         None => None,
     };
+    let rejection = sources.catalog.rejection(stream);
     let facts = Facts {
+        rejection: rejection.as_deref(),
         hot_key_share,
         status: stream.status,
         retention_hours: stream.retention_hours,

@@ -9,6 +9,7 @@ use anabranch_domain::health::{ShardHealth, VoterState, Writes};
 use anabranch_domain::{PodName, Timestamp};
 use anabranch_shard_api::{ClusterHealth, ServerProblem};
 
+use crate::servers::REQUESTS_FAIL;
 use crate::shapes::{Level, PodList, PodStatus, Replica, ShardFault};
 
 /// The worst are listed. More are counted.
@@ -132,15 +133,15 @@ fn problem(health: &ShardHealth) -> Option<ServerProblem> {
             "Do not stop another pod of this shard until this ends. `anabranch status --pods` shows all pods.",
         ),
         Writes::NoLeader => ServerProblem::error(
-            "No leader is elected, so puts and reads fail.".to_owned(),
+            format!("No leader is elected, so {REQUESTS_FAIL}."),
             "If this lasts, check the network between the shard pods.",
         ),
         Writes::NoMajority => ServerProblem::error(
-            format!("No majority of the replicas is reachable, so puts and reads fail: {faults}."),
+            format!("No majority of the replicas is reachable, so {REQUESTS_FAIL}: {faults}."),
             "Bring these pods back, and keep their volumes. `anabranch status --pods` shows all pods.",
         ),
         Writes::MajorityLost => ServerProblem::error(
-            format!("Most replicas are lost, so puts and reads fail: {faults}."),
+            format!("Most replicas are lost, so {REQUESTS_FAIL}: {faults}."),
             "Restore the volumes, or recover from the remaining replica: see the condition DataLost of the DataStream.",
         ),
         Writes::Lost => ServerProblem::error(

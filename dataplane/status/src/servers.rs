@@ -4,12 +4,33 @@ use std::collections::{BTreeMap, HashMap};
 
 use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{Snapshot, Stream};
-use anabranch_shard_api::ServerProblem;
+use anabranch_shard_api::{KeyFile, ServerProblem};
 
 use crate::shapes::{Level, Problem, Screen};
 
-const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their positions there. If the log is damaged, replace the \
-    volume if another pod has an intact replica, and otherwise restore a backup. Puts and gets of streams do not need the tables.";
+const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their positions there. Puts and gets of streams do not need \
+    the tables. If the log is damaged, replace the volume if another pod has an intact replica, and otherwise restore a backup. If most \
+    volumes are lost, `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
+/// What a shard without a majority means for its stream.
+pub(crate) const REQUESTS_FAIL: &str = "puts and reads fail";
+
+/// A problem for each open shard of the streams whose key id has no key in `keys`.
+pub(crate) fn unknown_keys(catalog: &Snapshot, keys: &KeyFile) -> Vec<ServerProblem> {
+    let mut problems = Vec::new();
+    for stream in catalog.streams.values() {
+        let id = stream.encryption.as_ref();
+        let Some(id) = id.filter(|id| keys.encryption_key(id).is_none()) else {
+            continue;
+        };
+        let problem = ServerProblem::error(
+            format!("Puts fail, because the key file has no key for the key ID {id}."),
+            "Add the key to the key file, or change the key ID of the stream.",
+        );
+        let open = stream.shards.values().filter(|it| it.status.is_routable());
+        problems.extend(open.map(|shard| problem.clone().in_shard(shard.uid)));
+    }
+    problems
+}
 
 /// Adds the problems of the tables as problems of all streams: only the tables know which streams have consumers.
 pub(crate) fn with_tables(
@@ -24,7 +45,10 @@ pub(crate) fn with_tables(
         .map(|fault| ServerProblem {
             is_error: fault.is_error,
             ..ServerProblem::warning(
-                format!("Lease tables and pipes: {}", text(fault)),
+                format!(
+                    "Lease tables and pipes: {}",
+                    text(fault).replace(REQUESTS_FAIL, "leases and checkpoints fail")
+                ),
                 TABLES_ADVICE,
             )
         });

@@ -65,6 +65,7 @@ pub(super) fn sources<'a>(
         snapshot,
         catalog: &*services.catalog,
         shards: &*services.shards,
+        keys: &services.keys,
         now,
     }
 }

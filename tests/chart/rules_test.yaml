@@ -226,6 +226,22 @@ tests:
               runbook: docs/runbooks/no-majority.md
               console: /console/pods
 
+  - name: a blocked rollout, and a failure that ends
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_objects_not_reconciled{namespace="a", kind="ShardPool"}', values: '1x20'}
+      - {series: 'anabranch_operator_objects_not_reconciled{namespace="a", kind="DataStream"}', values: '7x20'}
+      - {series: 'anabranch_operator_objects_not_reconciled{namespace="well", kind="DataStream"}', values: '1x10 0x10'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: AnabranchNotReconciled, exp_alerts: []}
+      - eval_time: 16m
+        alertname: AnabranchNotReconciled
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a}
+            exp_annotations:
+              summary: The operator does not apply the spec of some streams or pools in the namespace a
+              runbook: docs/runbooks/not-reconciled.md
+
   - name: lost volumes
     interval: 1m
     input_series:

@@ -24,6 +24,10 @@ CLUSTER_ONLY = re.compile("anabranch_(autoscaler|operator|pipe)_")
 #: What does not happen here, so that its value is 0. Every other query returns a greater one.
 ZERO = {
     "cluster: Failed records by stream: {{stream}}",
+    "cluster: Under-replicated shards: {{stream}}",
+    "cluster: Shards without a majority: {{stream}}",
+    "cluster: Shards with lost volumes: {{stream}}",
+    "cluster: Objects that are not reconciled: {{kind}}",
     "autoscaler: Failed Prometheus queries: queries",
     "AnabranchPutsFailing",
     "AnabranchStorageLow",
@@ -35,6 +39,7 @@ ZERO = {
     "AnabranchUnderReplicated",
     "AnabranchNoMajority",
     "AnabranchDataLost",
+    "AnabranchNotReconciled",
     "AnabranchDiskFilling",
 }
 #: No process here has a certificate.

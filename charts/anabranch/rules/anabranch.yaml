@@ -156,6 +156,13 @@ groups:
         annotations:
           summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
           runbook: docs/runbooks/operator-down.md
+      - alert: AnabranchNotReconciled
+        expr: max by (namespace) (anabranch_operator_objects_not_reconciled) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The operator does not apply the spec of some streams or pools in the namespace {{ $labels.namespace }}'
+          runbook: docs/runbooks/not-reconciled.md
       - alert: AnabranchWorkerDown
         expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
         for: 5m

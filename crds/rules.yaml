@@ -239,7 +239,7 @@
 - {kind: Pipe, spec: {<<: *alerts, onFailure: {stream: ""}}, refused: "a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'"}
 - {kind: Pipe, spec: {<<: *alerts, from: now}, refused: "from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number"}
 - {kind: Pipe, spec: {<<: *alerts, parallelism: 11}, refused: "parallelism must be between 1 and 10"}
-- {kind: Pipe, spec: {<<: *alerts, parallelism: 2}, refused: "parallelism above 1 requires to.function or to.http: remove it"}
+- {kind: Pipe, spec: {<<: *alerts, parallelism: 2}, refused: "parallelism above 1 requires to.function, to.http or to.webhook: remove it"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {records: 0}}, refused: "batch.records must be between 1 and 10000"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {size: 1Gi}}, refused: "batch.size must be between 1 and 512Mi: for example 5Mi"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {window: 16m}}, refused: "batch.window must be a time of at most 15m: for example 5s"}
@@ -251,6 +251,36 @@
 - {kind: Pipe, spec: {stream: orders, to: {http: {url: "http://a"}, alertmanager: {url: "http://a"}}}, refused: "spec.to", by: schema}
 - {kind: Pipe, spec: {stream: orders, to: {http: {url: a}}}, refused: "a URL must start with http:// or https://"}
 - {kind: Pipe, spec: {stream: orders, to: {postgresql: {url: "mysql://a", table: t}}}, refused: "url must look like postgresql://user@host:5432/database"}
+- kind: Pipe
+  spec:
+    stream: orders
+    parallelism: 2
+    transform: {image: a}
+    to:
+      webhook:
+        urlFrom: {name: chat, key: url}
+        headers: [{name: X-Team, value: a}, {name: Authorization, valueFrom: {name: chat, key: token}}]
+        tls: {ca: {name: ca, key: ca.crt}, clientCertificate: client}
+- {kind: Pipe, spec: {stream: orders, to: {webhook: {}}}, refused: a webhook needs exactly one of url and urlFrom}
+- {kind: Pipe, spec: {stream: orders, to: {http: {url: "http://a", headers: [{name: A}]}}}, refused: a header needs exactly one of value and valueFrom}
+- kind: Pipe
+  spec: {stream: orders, to: {http: {url: "http://a", headers: [{name: "A:", value: b}]}}}
+  refused: "the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'"
+- {kind: Pipe, spec: {stream: orders, to: {sns: {topicArn: "arn:aws:sns:eu-central-1:123456789012:alerts.fifo"}}}}
+- {kind: Pipe, spec: {stream: orders, to: {sns: {topicArn: alerts}}}, refused: "topicArn must look like arn:aws:sns:eu-central-1:123456789012:alerts"}
+- {kind: Pipe, spec: {stream: orders, to: {alertmanager: {url: "http://a", resolveAfter: 4h}}}}
+- kind: Pipe
+  spec: {stream: orders, to: {alertmanager: {url: "http://a", resolveAfter: 0s}}}
+  refused: "resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h"
+- {kind: Pipe, spec: {stream: orders, to: {postgresql: {url: "postgresql://a", table: t, upsert: {key: [id], deleteWhen: [{data: {op: [d]}}]}}}}}
+- {kind: Pipe, spec: {stream: orders, to: {postgresql: {url: "postgresql://a", table: t, upsert: {key: []}}}}, refused: upsert.key needs 1 to 16 names}
+- {kind: Pipe, spec: {stream: orders, to: {opensearch: {url: "http://a", index: a, aws: {region: b, service: aoss}, indexDate: {field: at}}}}}
+- kind: Pipe
+  spec: {stream: orders, to: {opensearch: {url: "http://a", index: a, username: b, apiKey: {name: c, key: d}}}}
+  refused: "set at most one of username, apiKey and aws"
+- kind: Pipe
+  spec: {stream: orders, to: {opensearch: {url: "http://a", index: a, indexDate: {}, upsert: {key: [id]}}}}
+  refused: "upsert and indexDate are mutually exclusive, because a key would be in several indexes: remove one"
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, format: Parquet, columns: {id: bigint}}}}}
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, columns: {id: bigint}}}}, refused: "columns requires format Parquet: set the format, or remove it"}
 - kind: Pipe

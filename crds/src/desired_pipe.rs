@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::desired_stream::InvalidSpec;
 use crate::pipe::{
-    AlertmanagerTarget, FileFormat, FunctionScale, FunctionTarget, HttpTarget, IcebergTarget,
-    OpenSearchTarget, Pipe, PipeSpec, PipeTarget, PostgresTarget, RedshiftTarget, S3Target,
-    SecretKey, StreamTarget,
+    AlertmanagerTarget, FileFormat, FunctionScale, FunctionTarget, HttpHeader, HttpTarget,
+    IcebergTarget, OpenSearchTarget, Pipe, PipeSpec, PipeTarget, PostgresTarget, RedshiftTarget,
+    S3Location, S3Target, SecretKey, SnsTarget, StreamTarget, TargetTls, Upsert, WebhookTarget,
 };
 use crate::{quantity, refusal};
 
@@ -71,6 +71,8 @@ pub struct RetryPolicy {
 pub enum Target {
     Function(FunctionTarget),
     Http(HttpTarget),
+    Webhook(WebhookTarget),
+    Sns(SnsTarget),
     Alertmanager(AlertmanagerTarget),
     Stream(StreamTarget),
     S3(S3Target),
@@ -138,25 +140,55 @@ pub fn function_object_name(pipe: &str) -> String {
     format!("{pipe}-function")
 }
 
+impl DesiredPipe {
+    /// The names of the Secrets that a worker reads for the pipe. The admission policy of the chart checks the same fields.
+    pub fn secret_names(&self) -> Vec<&str> {
+        self.target.secret_names()
+    }
+}
+
 impl Target {
     /// The names of the Secrets that the target uses.
     pub fn secret_names(&self) -> Vec<&str> {
-        let key: Option<&SecretKey> = match self {
-            Self::Http(http) => http.access_key.as_ref(),
-            Self::Postgres(postgres) => postgres.password.as_ref(),
-            Self::OpenSearch(opensearch) => opensearch.password.as_ref(),
-            Self::Redshift(redshift) => redshift.password.as_ref(),
-            _ => None,
+        let (tls, headers): (_, &[HttpHeader]) = match self {
+            Self::Function(_) | Self::S3(_) => (&None, &[]),
+            Self::Http(it) => (&it.tls, &it.headers),
+            Self::Webhook(it) => (&it.tls, &it.headers),
+            Self::Alertmanager(it) => (&it.tls, &it.headers),
+            Self::OpenSearch(it) => (&it.tls, &it.headers),
+            Self::Sns(it) => (&it.tls, &[]),
+            Self::Stream(it) => (&it.tls, &[]),
+            Self::Postgres(it) => (&it.tls, &[]),
+            Self::Iceberg(it) => (&it.tls, &[]),
+            Self::Redshift(it) => (&it.tls, &[]),
+        };
+        let keys: &[&Option<SecretKey>] = match self {
+            Self::Http(it) => &[&it.access_key],
+            Self::Webhook(it) => &[&it.url_from],
+            Self::Postgres(it) => &[&it.password],
+            Self::OpenSearch(it) => &[&it.password, &it.api_key],
+            Self::Redshift(it) => &[&it.password],
+            _ => &[],
         };
         let credentials = match self {
-            Self::Stream(stream) => stream.credentials.as_deref(),
-            Self::S3(s3) => s3.location.credentials.as_deref(),
-            Self::Iceberg(iceberg) => iceberg.credentials.as_deref(),
-            Self::Redshift(redshift) => redshift.staging.credentials.as_deref(),
+            Self::Sns(it) => it.credentials.as_deref(),
+            Self::Stream(it) => it.credentials.as_deref(),
+            Self::Iceberg(it) => it.credentials.as_deref(),
+            Self::OpenSearch(it) => it.aws.as_ref().and_then(|aws| aws.credentials.as_deref()),
             _ => None,
         };
-        let name = key.map(|key| key.name.as_str());
-        name.into_iter().chain(credentials).collect()
+        let location = match self {
+            Self::S3(it) => Some(&it.location),
+            Self::Redshift(it) => Some(&it.staging),
+            _ => None,
+        };
+        let keys = keys.iter().copied().flatten();
+        keys.map(|key| key.name.as_str())
+            .chain(credentials)
+            .chain(location.into_iter().flat_map(S3Location::secret_names))
+            .chain(TargetTls::secret_names(tls.as_ref()))
+            .chain(HttpHeader::secret_names(headers))
+            .collect()
     }
 }
 
@@ -172,7 +204,11 @@ impl FunctionTarget {
     }
 }
 
-fn check(holds: bool, path: &'static str, refusal: &'static str) -> Result<(), InvalidSpec> {
+pub(crate) fn check(
+    holds: bool,
+    path: &'static str,
+    refusal: &'static str,
+) -> Result<(), InvalidSpec> {
     if holds {
         Ok(())
     } else {
@@ -195,6 +231,8 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
     let targets = [
         to.function.clone().map(Target::Function),
         to.http.clone().map(Target::Http),
+        to.webhook.clone().map(Target::Webhook),
+        to.sns.clone().map(Target::Sns),
         to.alertmanager.clone().map(Target::Alertmanager),
         to.stream.clone().map(Target::Stream),
         to.s3.clone().map(Target::S3),
@@ -210,15 +248,43 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
             refusal: refusal::PIPE_TARGET,
         });
     };
+    check_target(&target)?;
+    Ok(target)
+}
+
+fn check_target(target: &Target) -> Result<(), InvalidSpec> {
     let is_postgres =
         |url: &str| url.starts_with("postgres://") || url.starts_with("postgresql://");
     let is_http = |url: &str| url.starts_with("http://") || url.starts_with("https://");
-    match &target {
+    match target {
         Target::Function(function) => check_function(function)?,
-        Target::Http(HttpTarget { url, .. })
-        | Target::Alertmanager(AlertmanagerTarget { url })
-        | Target::OpenSearch(OpenSearchTarget { url, .. }) => {
-            check(is_http(url), "spec.to", refusal::TARGET_URL)?;
+        Target::Http(http) => {
+            check(is_http(&http.url), "spec.to", refusal::TARGET_URL)?;
+            HttpHeader::check_all(&http.headers)?;
+        }
+        Target::Webhook(webhook) => {
+            let path = "spec.to.webhook";
+            let has_one_url = webhook.url.is_some() != webhook.url_from.is_some();
+            check(has_one_url, path, refusal::WEBHOOK_URL)?;
+            let is_url = webhook.url.as_deref().is_none_or(is_http);
+            check(is_url, path, refusal::TARGET_URL)?;
+            HttpHeader::check_all(&webhook.headers)?;
+        }
+        Target::Sns(sns) => {
+            let path = "spec.to.sns";
+            check(sns.region().is_some(), path, refusal::TOPIC_ARN)?;
+            let is_url = sns.endpoint.as_deref().is_none_or(is_http);
+            check(is_url, path, refusal::TARGET_URL)?;
+        }
+        Target::Alertmanager(alerts) => {
+            check(is_http(&alerts.url), "spec.to", refusal::TARGET_URL)?;
+            let is_time = alerts.resolve_after.is_some() == alerts.firing_time().is_some();
+            check(is_time, "spec.to.alertmanager", refusal::RESOLVE_AFTER)?;
+            HttpHeader::check_all(&alerts.headers)?;
+        }
+        Target::OpenSearch(opensearch) => {
+            check(is_http(&opensearch.url), "spec.to", refusal::TARGET_URL)?;
+            opensearch.check()?;
         }
         Target::Stream(stream) => {
             let path = "spec.to.stream";
@@ -241,6 +307,7 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
         Target::Postgres(postgres) => {
             let is_url = is_postgres(&postgres.url);
             check(is_url, "spec.to.postgresql.url", refusal::POSTGRES_URL)?;
+            postgres.upsert.as_ref().map_or(Ok(()), Upsert::check)?;
         }
         Target::Redshift(RedshiftTarget { url, staging, .. }) => {
             let path = "spec.to.redshift";
@@ -256,7 +323,7 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
             check(is_name, path, refusal::ICEBERG_TABLE)?;
         }
     }
-    Ok(target)
+    Ok(())
 }
 
 fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {
@@ -285,7 +352,10 @@ fn check_parallelism(parallelism: u32, target: &Target) -> Result<(), InvalidSpe
     let path = "spec.parallelism";
     let is_possible = (1..=10).contains(&parallelism);
     check(is_possible, path, refusal::PIPE_PARALLELISM)?;
-    let is_function = matches!(target, Target::Function(_) | Target::Http(_));
+    let is_function = matches!(
+        target,
+        Target::Function(_) | Target::Http(_) | Target::Webhook(_)
+    );
     let refusal = refusal::PARALLELISM_NEEDS_FUNCTION;
     check(parallelism == 1 || is_function, path, refusal)?;
     let has_window = matches!(target, Target::Function(function) if function.window().is_some());
@@ -299,6 +369,12 @@ fn batch_limits(spec: &PipeSpec, target: &Target) -> Result<BatchLimits, Invalid
         Target::Function(_) => BatchLimits {
             records_max: 100,
             bytes_max: FUNCTION_BYTES_MAX,
+            window: Duration::ZERO,
+        },
+        // Each record is a request.
+        Target::Webhook(_) | Target::Sns(_) => BatchLimits {
+            records_max: 100,
+            bytes_max: 4 << 20,
             window: Duration::ZERO,
         },
         // As `PutRecords`, whose partition keys count as well.

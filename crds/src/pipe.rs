@@ -2,18 +2,25 @@
 //!
 //! Owns the spec's fields, defaults and rules. [`crate::DesiredPipe`] validates them once; other code reads that type.
 
+mod connection;
+mod database;
+mod endpoint;
 mod function;
 mod status;
 mod target;
 
+pub use connection::{HttpHeader, SecretKey, TargetTls};
+pub use database::{
+    IndexDate, OpenSearchAws, OpenSearchService, OpenSearchTarget, PostgresTarget, Upsert,
+};
+pub use endpoint::{AlertmanagerTarget, HttpTarget, SnsTarget, StreamTarget, WebhookTarget};
 pub use function::{EnvSource, FunctionScale, FunctionTarget};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 pub use status::PipeStatus;
 pub use target::{
-    AlertmanagerTarget, ColumnType, Compression, FileFormat, HttpTarget, IcebergTarget,
-    OpenSearchTarget, PipeTarget, PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey,
-    StreamTarget,
+    ColumnType, Compression, FileFormat, IcebergTarget, PipeTarget, RedshiftTarget, S3Location,
+    S3Target,
 };
 
 use crate::opaque_fields::any_objects;
@@ -46,12 +53,13 @@ use crate::refusal;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new(
     "self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) \
-     || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift))"
+     || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))"
 )
 .message(refusal::PARALLELISM_NEEDS_FUNCTION))]
 #[x_kube(validation = Rule::new(
     "!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) \
-     || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)"
+     || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) \
+     || has(self.to.webhook) || has(self.to.sns)"
 )
 .message(refusal::TRANSFORM_AND_FUNCTION))]
 pub struct PipeSpec {
@@ -90,7 +98,7 @@ pub struct PipeSpec {
     pub batch: PipeBatch,
 
     /// Number of batches of one shard that are processed at the same time. Records with the same partition key stay in order.
-    /// More than 1 requires `to.function` or `to.http`.
+    /// More than 1 requires `to.function`, `to.http` or `to.webhook`.
     #[serde(default = "PipeSpec::default_parallelism")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10").message(refusal::PIPE_PARALLELISM))]
     pub parallelism: u32,
@@ -132,8 +140,8 @@ impl PipeSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PipeBatch {
-    /// Maximum number of records. Defaults to 100 for `function`, as in AWS, 500 for `stream`, no limit for `s3`, `iceberg` and
-    /// `redshift`, and 5000 for other targets.
+    /// Maximum number of records. Defaults to 100 for `function`, `webhook` and `sns`, 500 for `stream`, no limit for `s3`,
+    /// `iceberg` and `redshift`, and 5000 for other targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::BATCH_RECORDS))]
     pub records: Option<u32>,

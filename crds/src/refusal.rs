@@ -160,7 +160,7 @@ pub const PIPE_FROM: &str =
 pub const PIPE_PARALLELISM: &str = "parallelism must be between 1 and 10";
 /// `Pipe.spec.parallelism` with a target that writes in order.
 pub const PARALLELISM_NEEDS_FUNCTION: &str =
-    "parallelism above 1 requires to.function or to.http: remove it";
+    "parallelism above 1 requires to.function, to.http or to.webhook: remove it";
 /// `Pipe.spec.transform` with a function as the target.
 pub const TRANSFORM_AND_FUNCTION: &str =
     "transform and to.function are mutually exclusive: let the function change the records itself";
@@ -178,7 +178,27 @@ pub const RETRY_MAX_AGE: &str = "retry.maxAge must be between 60s and 8760h: for
 /// `Pipe.spec.filter`.
 pub const PIPE_FILTER: &str = "a filter must be an event pattern: an object with the key data, and a list of values for each field, such as {data: {type: [card]}}";
 /// `Pipe.spec.to`.
-pub const PIPE_TARGET: &str = "set exactly one target: function, http, alertmanager, stream, s3, postgresql, opensearch, iceberg or redshift";
+pub const PIPE_TARGET: &str = "set exactly one target: function, http, webhook, sns, alertmanager, stream, s3, postgresql, opensearch, iceberg or redshift";
+/// `headers` of a target.
+pub const HEADERS: &str = "a target has at most 16 headers";
+/// The name of one of the `headers` of a target.
+pub const HEADER_NAME: &str =
+    "the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
+/// One of the `headers` of a target.
+pub const HEADER_VALUE: &str = "a header needs exactly one of value and valueFrom";
+/// `Pipe.spec.to.webhook`.
+pub const WEBHOOK_URL: &str = "a webhook needs exactly one of url and urlFrom";
+/// `Pipe.spec.to.sns.topicArn`.
+pub const TOPIC_ARN: &str = "topicArn must look like arn:aws:sns:eu-central-1:123456789012:alerts";
+/// `Pipe.spec.to.alertmanager.resolveAfter`.
+pub const RESOLVE_AFTER: &str =
+    "resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h";
+/// `Pipe.spec.to.opensearch`.
+pub const ONE_AUTHENTICATION: &str = "set at most one of username, apiKey and aws";
+/// `upsert.key` of a target.
+pub const UPSERT_KEY: &str = "upsert.key needs 1 to 16 names";
+/// `upsert` and `indexDate` of `Pipe.spec.to.opensearch`.
+pub const UPSERT_AND_INDEX_DATE: &str = "upsert and indexDate are mutually exclusive, because a key would be in several indexes: remove one";
 /// The URL of a target.
 pub const TARGET_URL: &str = "a URL must start with http:// or https://";
 /// `Pipe.spec.to.postgresql.url`.

@@ -6,6 +6,9 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::connection::{SecretKey, TargetTls};
+use super::database::{OpenSearchTarget, PostgresTarget};
+use super::endpoint::{AlertmanagerTarget, HttpTarget, SnsTarget, StreamTarget, WebhookTarget};
 use super::function::FunctionTarget;
 use crate::refusal;
 
@@ -21,6 +24,12 @@ pub struct PipeTarget {
     /// An HTTP endpoint, in the request format of Amazon Data Firehose. Delivery is at least once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpTarget>,
+    /// An HTTP endpoint that gets one request for each record, with its data as the body. Delivery is at least once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub webhook: Option<WebhookTarget>,
+    /// A topic of Amazon SNS. Each record is a message. Delivery is at least once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sns: Option<SnsTarget>,
     /// A Prometheus Alertmanager. Each record is an alert. Delivery is at least once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alertmanager: Option<AlertmanagerTarget>,
@@ -42,52 +51,6 @@ pub struct PipeTarget {
     /// A table in Amazon Redshift. Each record is written exactly once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redshift: Option<RedshiftTarget>,
-}
-
-/// An HTTP endpoint.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct HttpTarget {
-    /// URL of the endpoint.
-    #[schemars(length(max = 2048))]
-    #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
-    pub url: String,
-    /// The value of the header `X-Amz-Firehose-Access-Key`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub access_key: Option<SecretKey>,
-}
-
-/// A Prometheus Alertmanager.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct AlertmanagerTarget {
-    /// URL of the Alertmanager, such as `http://alertmanager:9093`. Each record is a JSON object with `labels`, and optionally
-    /// `annotations`, `startsAt`, `endsAt` and `generatorURL`.
-    #[schemars(length(max = 2048))]
-    #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
-    pub url: String,
-}
-
-/// Another stream.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct StreamTarget {
-    /// Name of the stream. The records keep their partition keys.
-    #[schemars(length(max = 128))]
-    #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
-    pub name: String,
-    /// URL of the Kinesis API with the stream, such as `https://kinesis.eu-central-1.amazonaws.com`. Defaults to the server
-    /// of the pipe.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 2048))]
-    #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
-    pub endpoint: Option<String>,
-    /// AWS region of the stream. Defaults to that of the pipe.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub region: Option<String>,
-    /// Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Required with `endpoint`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub credentials: Option<String>,
 }
 
 /// Files in Amazon S3 or another store with its API.
@@ -137,6 +100,9 @@ pub struct IcebergTarget {
     /// `s3.secret-access-key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,
+    /// A private CA and a client certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TargetTls>,
 }
 
 /// A table in Amazon Redshift.
@@ -160,6 +126,9 @@ pub struct RedshiftTarget {
     pub iam_role: Option<String>,
     /// Where the pipe puts the files that Redshift loads. They stay there.
     pub staging: S3Location,
+    /// A private CA and a client certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TargetTls>,
 }
 
 /// Where files are in Amazon S3 or another store with its API.
@@ -180,12 +149,22 @@ pub struct S3Location {
     /// AWS region of the bucket.
     #[serde(default = "S3Location::default_region")]
     pub region: String,
-    /// Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
+    /// Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+    /// identity of the workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,
+    /// A private CA and a client certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TargetTls>,
 }
 
 impl S3Location {
+    /// The names of the Secrets that the location uses.
+    pub fn secret_names(&self) -> impl Iterator<Item = &str> {
+        let tls = TargetTls::secret_names(self.tls.as_ref());
+        tls.chain(self.credentials.as_deref())
+    }
+
     fn default_region() -> String {
         "us-east-1".to_owned()
     }
@@ -224,52 +203,4 @@ pub enum Compression {
     Zstd,
     /// No compression.
     None,
-}
-
-/// A table in PostgreSQL.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct PostgresTarget {
-    /// URL of the database: `postgresql://user@host:5432/database`.
-    #[schemars(length(max = 2048))]
-    #[x_kube(validation = Rule::new("self.matches('^postgres(ql)?://.+')").message(refusal::POSTGRES_URL))]
-    pub url: String,
-    /// The password, unless it is in `url`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub password: Option<SecretKey>,
-    /// Name of the table, with its schema if it is not in the search path. The fields of each record, a JSON object, are written
-    /// to the columns with the same names.
-    #[schemars(length(min = 1, max = 127))]
-    pub table: String,
-}
-
-/// An index in OpenSearch or Elasticsearch.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct OpenSearchTarget {
-    /// URL of the cluster, such as `https://opensearch:9200`.
-    #[schemars(length(max = 2048))]
-    #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
-    pub url: String,
-    /// Name of the index, alias or data stream.
-    #[schemars(length(min = 1, max = 255))]
-    pub index: String,
-    /// User name for basic authentication.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub username: Option<String>,
-    /// Password for basic authentication.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub password: Option<SecretKey>,
-}
-
-/// An entry of a Secret in the namespace of the pipe.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct SecretKey {
-    /// Name of the Secret.
-    #[schemars(length(min = 1, max = 253))]
-    pub name: String,
-    /// Key of the entry.
-    #[schemars(length(min = 1, max = 253))]
-    pub key: String,
 }

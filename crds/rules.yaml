@@ -237,6 +237,9 @@
 - {kind: Pipe, name: a.b, spec: *alerts, refused: *name}
 - {kind: Pipe, spec: {<<: *alerts, stream: a b}, refused: "a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'"}
 - {kind: Pipe, spec: {<<: *alerts, onFailure: {stream: ""}}, refused: "a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'"}
+- {kind: Pipe, spec: {<<: *alerts, onFailure: {s3: {bucket: failed, prefix: pipes/}}}}
+- {kind: Pipe, spec: {<<: *alerts, onFailure: {stream: failed, s3: {bucket: failed}}}, refused: "onFailure needs exactly one of stream and s3"}
+- {kind: Pipe, spec: {<<: *alerts, stream: a, onFailure: {stream: a}}, refused: "onFailure.stream must not be the stream that the pipe reads: name another stream"}
 - {kind: Pipe, spec: {<<: *alerts, from: now}, refused: "from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number"}
 - {kind: Pipe, spec: {<<: *alerts, parallelism: 11}, refused: "parallelism must be between 1 and 10"}
 - {kind: Pipe, spec: {<<: *alerts, parallelism: 2}, refused: "parallelism above 1 requires to.function, to.http or to.webhook: remove it"}
@@ -283,6 +286,16 @@
   refused: "upsert and indexDate are mutually exclusive, because a key would be in several indexes: remove one"
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, format: Parquet, columns: {id: bigint}}}}}
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, columns: {id: bigint}}}}, refused: "columns requires format Parquet: set the format, or remove it"}
+- {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, format: Parquet, columns: {a: "list<decimal(10,2)>"}, inferColumns: true}}}}
+- {kind: Pipe, spec: {stream: orders, decode: CloudWatchLogs, to: {s3: {bucket: files, partitionByTime: {field: at, period: Day}}}}}
+- {kind: Pipe, spec: {stream: orders, decode: Json, to: {stream: {name: copy}}}, refused: "functions and streams get records unchanged: remove decode"}
+- {kind: Pipe, spec: {stream: orders, mapping: {a: {field: b.c, epochUnit: Seconds}, k: {metadata: PartitionKey}}, to: {s3: {bucket: files}}}}
+- kind: Pipe
+  spec: {stream: orders, mapping: {a: {field: b, metadata: Data}}, to: {s3: {bucket: files}}}
+  refused: "metadata excludes field, epochUnit and encoding: remove them"
+- kind: Pipe
+  spec: {stream: orders, mapping: {a: {field: b}}, to: {s3: {bucket: files, format: Raw}}}
+  refused: "mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it"
 - kind: Pipe
   spec: {stream: orders, to: {iceberg: {catalog: "http://catalog:8181", table: web.clicks, properties: {warehouse: a}, credentials: b}}}
 - {kind: Pipe, spec: {stream: orders, to: {iceberg: {catalog: "http://a", table: clicks}}}, refused: "iceberg.table needs a namespace and a name, such as web.clicks"}

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use crate::desired_stream::InvalidSpec;
 use crate::pipe::{
-    AlertmanagerTarget, FileFormat, FunctionScale, FunctionTarget, HttpHeader, HttpTarget,
-    IcebergTarget, OpenSearchTarget, Pipe, PipeSpec, PipeTarget, PostgresTarget, RedshiftTarget,
-    S3Location, S3Target, SecretKey, SnsTarget, StreamTarget, TargetTls, Upsert, WebhookTarget,
+    AlertmanagerTarget, ColumnType, Decoding, FileFormat, FunctionScale, FunctionTarget,
+    HttpHeader, HttpTarget, IcebergTarget, Mapping, OpenSearchTarget, Pipe, PipeSpec, PipeTarget,
+    PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey, SnsTarget, StreamTarget,
+    TargetTls, Upsert, WebhookTarget,
 };
 use crate::{quantity, refusal};
 
@@ -27,6 +28,8 @@ pub struct DesiredPipe {
     pub from: String,
     /// Whether the pipe is stopped.
     pub is_paused: bool,
+    /// `None`: the default of the target.
+    pub decode: Option<Decoding>,
     /// Event patterns. The worker parses them.
     pub filter: Vec<serde_json::Value>,
     /// How many records are sent together.
@@ -39,6 +42,8 @@ pub struct DesiredPipe {
     pub failure_stream: Option<String>,
     /// The function that changes the records before they are sent.
     pub transform: Option<FunctionTarget>,
+    /// The columns that do not take the field with their name.
+    pub mapping: Mapping,
     /// Where the records go.
     pub target: Target,
 }
@@ -97,6 +102,7 @@ impl DesiredPipe {
         check(is_stream, "spec.onFailure.stream", refusal::PIPE_STREAM)?;
         let target = target(&spec.to)?;
         check_parallelism(spec.parallelism, &target)?;
+        check_mapping(spec, &target)?;
         if let Some(function) = &spec.transform {
             check_function(function)?;
             let is_stateless = function.tumbling_window.is_none();
@@ -111,12 +117,14 @@ impl DesiredPipe {
             stream: spec.stream.clone(),
             from: spec.from.clone(),
             is_paused: spec.paused,
+            decode: spec.decode,
             filter: spec.filter.clone(),
             batch: batch_limits(spec, &target)?,
             parallelism: spec.parallelism as usize,
             retry: retry_policy(spec)?,
             failure_stream,
             transform: spec.transform.clone(),
+            mapping: spec.mapping.clone(),
             target,
         })
     }
@@ -301,6 +309,8 @@ fn check_target(target: &Target) -> Result<(), InvalidSpec> {
             let has_columns = columns.is_empty() || *format == FileFormat::Parquet;
             let refusal = refusal::COLUMNS_NEED_PARQUET;
             check(has_columns, "spec.to.s3.columns", refusal)?;
+            let has_types = columns.values().all(ColumnType::is_well_formed);
+            check(has_types, "spec.to.s3.columns", refusal::COLUMN_TYPE)?;
             let is_url = location.endpoint.as_deref().is_none_or(is_http);
             check(is_url, "spec.to.s3.endpoint", refusal::TARGET_URL)?;
         }
@@ -346,6 +356,27 @@ fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {
     };
     let path = "spec.to.function.tumblingWindow";
     check(is_window, path, refusal::TUMBLING_WINDOW)
+}
+
+fn check_mapping(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
+    let takes_records = matches!(target, Target::Function(_) | Target::Stream(_));
+    let can_decode = spec.decode.is_none() || !takes_records;
+    check(can_decode, "spec.decode", refusal::DECODE_TARGET)?;
+    let has_fields = match target {
+        Target::S3(s3) => s3.format != FileFormat::Raw,
+        Target::Postgres(_) | Target::OpenSearch(_) | Target::Iceberg(_) | Target::Redshift(_) => {
+            true
+        }
+        _ => false,
+    };
+    let can_map = spec.mapping.is_empty() || has_fields;
+    check(can_map, "spec.mapping", refusal::MAPPING_TARGET)?;
+    spec.mapping.values().try_for_each(|source| {
+        let is_field =
+            source.field.is_some() || source.epoch_unit.is_some() || source.encoding.is_some();
+        let is_one = source.metadata.is_none() || !is_field;
+        check(is_one, "spec.mapping", refusal::COLUMN_SOURCE)
+    })
 }
 
 fn check_parallelism(parallelism: u32, target: &Target) -> Result<(), InvalidSpec> {

@@ -6,6 +6,7 @@ mod connection;
 mod database;
 mod endpoint;
 mod function;
+mod mapping;
 mod status;
 mod target;
 
@@ -16,11 +17,14 @@ pub use database::{
 pub use endpoint::{AlertmanagerTarget, HttpTarget, SnsTarget, StreamTarget, WebhookTarget};
 pub use function::{EnvSource, FunctionScale, FunctionTarget};
 use kube::{CustomResource, KubeSchema};
+pub use mapping::{
+    BinaryEncoding, ColumnSource, ColumnType, Decoding, EpochUnit, Mapping, Metadata, Period,
+    TimePartition,
+};
 use serde::{Deserialize, Serialize};
 pub use status::PipeStatus;
 pub use target::{
-    ColumnType, Compression, FileFormat, IcebergTarget, PipeTarget, RedshiftTarget, S3Location,
-    S3Target,
+    Compression, FileFormat, IcebergTarget, PipeTarget, RedshiftTarget, S3Location, S3Target,
 };
 
 use crate::opaque_fields::any_objects;
@@ -62,6 +66,20 @@ use crate::refusal;
      || has(self.to.webhook) || has(self.to.sns)"
 )
 .message(refusal::TRANSFORM_AND_FUNCTION))]
+#[x_kube(validation = Rule::new(
+    "!has(self.decode) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.s3) || has(self.to.postgresql) \
+     || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)"
+)
+.message(refusal::DECODE_TARGET))]
+#[x_kube(validation = Rule::new(
+    "!has(self.mapping) || has(self.to.s3) && self.to.s3.format != 'Raw' || has(self.to.postgresql) || has(self.to.opensearch) \
+     || has(self.to.iceberg) || has(self.to.redshift)"
+)
+.message(refusal::MAPPING_TARGET))]
+#[x_kube(validation = Rule::new(
+    "!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream"
+)
+.message(refusal::FAILURES_INTO_SOURCE))]
 pub struct PipeSpec {
     /// Name of the stream in the Kinesis API.
     #[schemars(length(max = 128))]
@@ -82,6 +100,13 @@ pub struct PipeSpec {
     /// Whether the pipe is paused. It keeps its position.
     #[serde(default)]
     pub paused: bool,
+
+    /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, removes a byte order
+    /// mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
+    /// subscription filter, and `CloudWatchLogsMessages` keeps only its message. `None` keeps the bytes. Defaults to `None` for
+    /// `http` and for the format `Raw` of `s3`, and to `Json` for other targets. Functions and streams get records unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decode: Option<Decoding>,
 
     /// Patterns as in the event filters of AWS Lambda, such as `{data: {type: [card]}}`. The pipe sends a record if one of them
     /// matches, and skips all others. Without patterns, it sends all records. Each field of a pattern has a list of values or
@@ -107,7 +132,7 @@ pub struct PipeSpec {
     #[serde(default)]
     pub retry: PipeRetry,
 
-    /// On-failure destination: the dead-letter stream for records that exceed the limits of `retry`. Without it, they are
+    /// On-failure destination: the stream or bucket for records that exceed the limits of `retry`. Without it, they are
     /// discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<FailureDestination>,
@@ -116,6 +141,12 @@ pub struct PipeSpec {
     /// Firehose, and returns each record as `Ok` with new data, `Dropped` or `ProcessingFailed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transform: Option<FunctionTarget>,
+
+    /// The source of columns, by their names, such as `{country: {field: user.country}, key: {metadata: PartitionKey}}`. Other
+    /// columns take the field with their name, regardless of case. For OpenSearch and JSON Lines, each entry adds a field.
+    #[serde(default, skip_serializing_if = "Mapping::is_empty")]
+    #[schemars(extend("maxProperties" = 1000))]
+    pub mapping: Mapping,
 
     /// Where the records go. Exactly one target is set.
     pub to: PipeTarget,
@@ -205,13 +236,18 @@ impl Default for PipeRetry {
     }
 }
 
-/// The dead-letter stream of a pipe.
+/// Where the dead letters of a pipe go. Exactly one destination is set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.stream) != has(self.s3)").message(refusal::FAILURE_DESTINATION))]
 pub struct FailureDestination {
     /// Name of the dead-letter stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the
     /// batch itself in `payload`. `anabranch pipe replay` sends the batches again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
-    pub stream: String,
+    pub stream: Option<String>,
+    /// A bucket that receives each of these documents as an object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Location>,
 }

@@ -153,6 +153,11 @@ pub const PIPE_NAME: &str = "the name of a Pipe must have at most 52 characters,
 /// A stream name in `Pipe.spec`.
 pub const PIPE_STREAM: &str =
     "a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
+/// `Pipe.spec.onFailure`.
+pub const FAILURE_DESTINATION: &str = "onFailure needs exactly one of stream and s3";
+/// `Pipe.spec.onFailure.stream`.
+pub const FAILURES_INTO_SOURCE: &str =
+    "onFailure.stream must not be the stream that the pipe reads: name another stream";
 /// `Pipe.spec.from`.
 pub const PIPE_FROM: &str =
     "from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number";
@@ -212,6 +217,14 @@ pub const FUNCTION_SCALE: &str =
 /// `Pipe.spec.to.s3.columns` of files that have none.
 pub const COLUMNS_NEED_PARQUET: &str =
     "columns requires format Parquet: set the format, or remove it";
+/// An entry of `Pipe.spec.to.s3.columns`.
+pub const COLUMN_TYPE: &str = "a column needs a type such as bigint, double, decimal(10,2), string, timestamp or list<string>";
+/// An entry of `Pipe.spec.mapping`.
+pub const COLUMN_SOURCE: &str = "metadata excludes field, epochUnit and encoding: remove them";
+/// `Pipe.spec.decode` with a target that takes whole records.
+pub const DECODE_TARGET: &str = "functions and streams get records unchanged: remove decode";
+/// `Pipe.spec.mapping` with a target that has neither columns nor fields.
+pub const MAPPING_TARGET: &str = "mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it";
 /// `Pipe.spec.to.iceberg.table`.
 pub const ICEBERG_TABLE: &str = "iceberg.table needs a namespace and a name, such as web.clicks";
 /// The length of a tumbling window.

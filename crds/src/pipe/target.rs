@@ -10,6 +10,7 @@ use super::connection::{SecretKey, TargetTls};
 use super::database::{OpenSearchTarget, PostgresTarget};
 use super::endpoint::{AlertmanagerTarget, HttpTarget, SnsTarget, StreamTarget, WebhookTarget};
 use super::function::FunctionTarget;
+use super::mapping::{ColumnType, TimePartition};
 use crate::refusal;
 
 /// Where the records of a pipe go.
@@ -60,24 +61,31 @@ pub struct PipeTarget {
 pub struct S3Target {
     #[serde(flatten)]
     pub location: S3Location,
-    /// Format of the files. `JsonLines`: each record is a line. `Parquet`: the fields of the records become columns, whose types
-    /// follow from the records of each file.
+    /// Format of the files. `JsonLines`: each document is a line. `Parquet`: the fields of the documents become columns. `Raw`:
+    /// the bytes of the records, one after another.
     #[serde(default)]
     pub format: FileFormat,
-    /// The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `double`,
-    /// `string`, `date` and `timestamp`. Other fields are left out, and a record that does not fit is rejected. Without it, the columns
-    /// follow from the records of each file.
+    /// The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `float`,
+    /// `double`, `decimal(10,2)`, `string`, `binary`, `date`, `timestamp`, `list<int>`, `map<string,int>` and
+    /// `struct<a:int,b:string>`. A record that does not fit is rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub columns: BTreeMap<String, ColumnType>,
+    /// Whether other fields become columns of Parquet files too. Each keeps the type that it has in the first file. Defaults to
+    /// true without `columns`, and to false with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub infer_columns: Option<bool>,
     /// Compression of the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<Compression>,
-    /// Fields of the records whose values become folders, such as `country=de/`. Without fields, the folders are the time of
-    /// arrival in UTC: `year=2026/month=01/day=31/hour=12/`.
+    /// Paths of fields, or columns of `mapping`, whose values become folders, such as `country=de/`. Without this and
+    /// `partitionByTime`, the folders are the time of arrival in UTC: `year=2026/month=01/day=31/hour=12/`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub partition_by: Vec<String>,
+    /// Folders by time, within those of `partitionBy`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition_by_time: Option<TimePartition>,
 }
 
 /// A table of Apache Iceberg.
@@ -173,28 +181,16 @@ impl S3Location {
 /// Format of files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub enum FileFormat {
-    /// Each record is a line.
+    /// Each document is a line.
     #[default]
     JsonLines,
     /// Apache Parquet.
     Parquet,
+    /// The bytes of the records.
+    Raw,
 }
 
-/// `boolean`, `int`, `bigint`, `double`, `string`, `date` such as `2026-01-31`, or `timestamp` such as `2026-01-31T12:00:00Z`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-#[allow(missing_docs, reason = "the names are those of SQL")]
-pub enum ColumnType {
-    Boolean,
-    Int,
-    Bigint,
-    Double,
-    String,
-    Date,
-    Timestamp,
-}
-
-/// Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines`, and to `Zstd` for `Parquet`.
+/// Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines`, `Zstd` for `Parquet`, and `None` for `Raw`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Compression {
     /// Readable by every tool.

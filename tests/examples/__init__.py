@@ -1,1 +1,1 @@
-"""Whole applications behind a stream, each one command: `make example NAME=sentiment`. They are tests as well."""
+"""Runs the applications in /examples with their services and public data: `make example NAME=sentiment`."""

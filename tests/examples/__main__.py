@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import importlib
 import sys
-from pathlib import Path
 
-NAMES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/app.py"))
+from examples.application import EXAMPLES
+
+NAMES = sorted(path.parent.name for path in EXAMPLES.glob("*/app.py"))
 
 
 def main() -> None:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import runpy
 import subprocess
 import tarfile
 import tempfile
+import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -16,6 +18,20 @@ from harness.server import Server, free_port
 
 #: The largest `PutRecords` call.
 BATCH = 500
+EXAMPLES = TESTS.parent / "examples"
+
+
+def load(name: str, file: str) -> dict:
+    """What a Python file of an example defines."""
+    return runpy.run_path(str(EXAMPLES / name / file))
+
+
+def manifests_of(name: str, replacements: dict[str, str]) -> str:
+    manifests = (EXAMPLES / name / "manifests.yaml").read_text()
+    for address, here in replacements.items():
+        assert address in manifests, address
+        manifests = manifests.replace(address, here)
+    return manifests
 
 
 def dataset(package: str) -> tarfile.TarFile:
@@ -25,16 +41,13 @@ def dataset(package: str) -> tarfile.TarFile:
 
 
 @contextmanager
-def serve(folder: Path, replacements: dict[str, str], files: dict[str, str] | None = None) -> Iterator[object]:
-    """A server with the manifests of `folder`, and the function `app.py`. Gives a client of the Kinesis API.
+def on_this_machine(name: str, replacements: dict[str, str], files: dict[str, str] | None = None) -> Iterator[object]:
+    """A server with the manifests of an example, and its function `app.py`. Gives a client of the Kinesis API.
 
     In a cluster, `kubectl apply` takes the same manifests. `replacements` are the addresses of this machine. `files` are beside
     `app.py`, as in the image of a function.
     """
-    manifests = (folder / "manifests.yaml").read_text()
-    for address, here in replacements.items():
-        assert address in manifests, address
-        manifests = manifests.replace(address, here)
+    manifests = manifests_of(name, replacements)
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="anabranch-example-")))
         (directory / "manifests").mkdir()
@@ -43,7 +56,7 @@ def serve(folder: Path, replacements: dict[str, str], files: dict[str, str] | No
         server = stack.enter_context(Server("--manifests", str(directory / "manifests"), "--runtime-api", runtime_api))
         # The server is ready before this API is, and AWS's client ends if it finds nothing there.
         k.eventually(lambda: f"AWS_LAMBDA_RUNTIME_API={runtime_api}" in server.log(), what="the Runtime API")
-        function = Function((folder / "app.py").read_text(), runtime_api, directory / "function", files)
+        function = Function((EXAMPLES / name / "app.py").read_text(), runtime_api, directory / "function", files)
         stack.callback(function.kill)
         yield k.client(server)
 
@@ -52,6 +65,11 @@ def put(kinesis, stream: str, records: Iterable[tuple[str, dict]]) -> int:
     """Put JSON documents with their partition keys. Returns their number."""
     entries = [{"PartitionKey": key, "Data": json.dumps(document).encode()} for key, document in records]
     for start in range(0, len(entries), BATCH):
-        answer = kinesis.put_records(StreamName=stream, Records=entries[start : start + BATCH])
-        assert answer["FailedRecordCount"] == 0
+        left, deadline = entries[start : start + BATCH], time.monotonic() + 60
+        # A cluster throttles puts beyond the capacity of a shard.
+        while left:
+            results = kinesis.put_records(StreamName=stream, Records=left)["Records"]
+            left = [entry for entry, result in zip(left, results, strict=True) if "ErrorCode" in result]
+            assert time.monotonic() < deadline, results
+            time.sleep(0.2 if left else 0)
     return len(entries)

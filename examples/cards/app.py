@@ -6,18 +6,21 @@ import math
 from collections import defaultdict
 from pathlib import Path
 from statistics import median
+from typing import Any
 
-from sklearn.ensemble import IsolationForest
+from sklearn.ensemble import IsolationForest  # type: ignore
+
+Json = dict[str, Any]
 
 history = json.loads(Path(__file__).with_name("history.json").read_text())
-habits = defaultdict(lambda: defaultdict(list))
+habits: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
 for payment in history:
     for name in ("amount", "latitude", "longitude"):
         habits[payment["card"]][name].append(payment[name])
 usual = {card: {name: median(values) for name, values in habit.items()} for card, habit in habits.items()}
 
 
-def features(payment):
+def features(payment: Json) -> list[float]:
     """How the payment differs from the usual ones with its card, and its hour."""
     own = usual[payment["card"]]
     north, east = payment["latitude"] - own["latitude"], payment["longitude"] - own["longitude"]
@@ -27,13 +30,13 @@ def features(payment):
 model = IsolationForest(contamination=0.005, random_state=1).fit([features(payment) for payment in history])
 
 
-def handler(event, context):
+def handler(event: Json, context: object) -> Json:
     payments = [json.loads(base64.b64decode(record["data"])) for record in event["records"]]
     verdicts = model.predict([features(payment) for payment in payments])
     return {"records": [answer(*each) for each in zip(event["records"], payments, verdicts, strict=True)]}
 
 
-def answer(record, payment, verdict):
+def answer(record: Json, payment: Json, verdict: int) -> Json:
     if verdict == 1:
         return {"recordId": record["recordId"], "result": "Dropped"}
     alert = {

@@ -5,10 +5,9 @@ from __future__ import annotations
 import csv
 import io
 from collections import Counter
-from pathlib import Path
 from pipes.programs import Alertmanager, Store
 
-from examples.application import dataset, put, serve
+from examples.application import dataset, on_this_machine, put
 from harness.kinesis import eventually
 
 COUNT = "SELECT count(*) FROM read_parquet(FILES)"
@@ -29,10 +28,10 @@ def readings() -> list[tuple[str, dict]]:
     return [(row["origin"], row) for row in numbers]
 
 
-def run() -> tuple[list[str], list[tuple]]:
+def run(serve=on_this_machine) -> tuple[list[str], list[tuple]]:
     with Store() as store, Alertmanager() as alertmanager:
         addresses = {"http://store": f"http://127.0.0.1:{store.port}", "http://alertmanager:9093": alertmanager.url}
-        with serve(Path(__file__).parent, addresses) as kinesis:
+        with serve("weather", addresses) as kinesis:
             data = readings()
             storms = sum(reading.get("wind_gust", 0) > 46 for _, reading in data)
             total = put(kinesis, "weather", data)

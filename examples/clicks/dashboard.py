@@ -1,14 +1,11 @@
-"""A page that shows what is in the table `clicks`, and follows it."""
-
-from __future__ import annotations
+"""A page that shows what is in the table `clicks`, and follows it: `python dashboard.py POSTGRESQL_URL`."""
 
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager
+import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from pipes.programs import Postgres
-from threading import Thread
+
+import psycopg  # type: ignore
 
 QUERIES = {
     "clicks": "SELECT count(*) FROM clicks",
@@ -24,14 +21,12 @@ QUERIES = {
 }
 
 
-@contextmanager
-def dashboard(database: Postgres) -> Iterator[str]:
-    """Gives the address of the page."""
-
+def dashboard(database: str, port: int = 8000) -> ThreadingHTTPServer:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             if self.path == "/data":
-                found = {name: database.query(text) for name, text in QUERIES.items()}
+                with psycopg.connect(database) as connection:
+                    found = {name: connection.execute(text).fetchall() for name, text in QUERIES.items()}
                 kind, body = "application/json", json.dumps(found).encode()
             else:
                 kind, body = "text/html; charset=utf-8", Path(__file__).with_name("page.html").read_bytes()
@@ -40,10 +35,12 @@ def dashboard(database: Postgres) -> Iterator[str]:
             self.end_headers()
             self.wfile.write(body)
 
-        def log_message(self, *arguments) -> None:
-            """Each request would be a line between those of the example."""
+        def log_message(self, format: str, *arguments: object) -> None:
+            """The page asks every second."""
 
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        Thread(target=server.serve_forever, daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
+    return ThreadingHTTPServer(("127.0.0.1", port), Handler)
+
+
+if __name__ == "__main__":
+    print("Open http://127.0.0.1:8000")
+    dashboard(sys.argv[1]).serve_forever()

@@ -4,6 +4,9 @@ import base64
 import json
 import re
 from datetime import datetime
+from typing import Any
+
+Json = dict[str, Any]
 
 LINE = re.compile(
     r"(?P<client>\S+) \S+ \S+ \[(?P<time>.+?)\] "
@@ -11,17 +14,17 @@ LINE = re.compile(
 )
 
 
-def handler(event, context):
+def handler(event: Json, context: object) -> Json:
     return {"records": [parse(record) for record in event["records"]]}
 
 
-def parse(record):
+def parse(record: Json) -> Json:
     line = json.loads(base64.b64decode(record["data"]))["log"]
     document = base64.b64encode(json.dumps(fields(line)).encode()).decode()
     return {"recordId": record["recordId"], "result": "Ok", "data": document}
 
 
-def fields(line):
+def fields(line: str) -> Json:
     match = LINE.match(line)
     if not match:
         return {"message": line}

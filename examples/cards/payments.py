@@ -1,19 +1,13 @@
-"""A model has learned from a month of card payments, judges the next month, and unusual payments become alerts.
+"""Generates card payments.
 
-The payments are generated, with three kinds of fraud among them. The table shows how many of each kind became alerts.
+python payments.py history    January without fraud, as one JSON list, for the model
+python payments.py            February with fraud, one payment a line, for the stream
 """
 
-from __future__ import annotations
-
 import json
-from collections import Counter
+import sys
 from datetime import datetime, timedelta
-from pathlib import Path
-from pipes.programs import Alertmanager
 from random import Random
-
-from examples.application import put, serve
-from harness.kinesis import eventually
 
 CARDS = 200
 MALLORCA, NEW_YORK = (39.6, 2.9), (40.7, -74.0)
@@ -25,9 +19,10 @@ FRAUDS = {
 }
 
 
-def payments(month: int, frauds: int) -> list[tuple[str, dict]]:
+def payments(month: int, frauds: int) -> list[tuple[str, dict[str, object]]]:
     """The payments of a month, each with its kind. They are the same in each run."""
-    random, found = Random(month), []
+    random = Random(month)
+    found: list[tuple[str, dict[str, object]]] = []
 
     def pay(kind: str, card: int, day: int, hour: float, times: float, place: tuple[float, float] | None = None) -> None:
         owner = Random(card)
@@ -46,22 +41,13 @@ def payments(month: int, frauds: int) -> list[tuple[str, dict]]:
     for kind, (hours, times, place) in FRAUDS.items():
         for _ in range(frauds):
             pay(kind, random.randrange(CARDS), random.randrange(28), random.uniform(*hours), random.uniform(*times), place)
-    found.sort(key=lambda each: each[1]["time"])
+    found.sort(key=lambda each: str(each[1]["time"]))
     return [(kind, {"id": str(number), **payment}) for number, (kind, payment) in enumerate(found)]
 
 
-def run() -> tuple[list[str], list[tuple]]:
-    history = json.dumps([payment for _, payment in payments(month=1, frauds=0)])
-    judged = payments(month=2, frauds=40)
-    # The shard keeps the order, so all payments have been judged when there is an alert for this one.
-    last = {**judged[-1][1], "id": "last", "amount": 9999, "latitude": 0, "longitude": 0}
-    with Alertmanager() as alertmanager:
-        addresses = {"http://alertmanager:9093": alertmanager.url}
-        with serve(Path(__file__).parent, addresses, {"history.json": history}) as kinesis:
-            put(kinesis, "payments", [(payment["card"], payment) for payment in [*(payment for _, payment in judged), last]])
-            eventually(lambda: "last" in {alert["payment"] for alert in alertmanager.alerts()}, seconds=120, what="all alerts")
-        alerts = {alert["payment"] for alert in alertmanager.alerts()}
-    total = Counter(kind for kind, _ in judged)
-    found = Counter(kind for kind, payment in judged if payment["id"] in alerts)
-    rows = [(kind, total[kind], found[kind], f"{found[kind] / total[kind]:.0%}") for kind in ("everyday", "on holiday", *FRAUDS)]
-    return ["payments", "number", "alerts", "share"], rows
+if __name__ == "__main__":
+    if sys.argv[1:] == ["history"]:
+        print(json.dumps([payment for _, payment in payments(month=1, frauds=0)]))
+    else:
+        for _, payment in payments(month=2, frauds=40):
+            print(json.dumps(payment))

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import html
 import tarfile
-from pathlib import Path
 from pipes.programs import Postgres
 
-from examples.application import dataset, put, serve
+from examples.application import EXAMPLES, dataset, on_this_machine, put
 from harness.kinesis import eventually
 
 SUMMARY = """
@@ -30,10 +29,10 @@ def posts() -> list[tuple[str, dict]]:
     return [(number, {"id": int(number), "rating": float(rating), "text": html.unescape(text)}) for number, rating, text in rows]
 
 
-def run() -> tuple[list[str], list[tuple]]:
+def run(serve=on_this_machine) -> tuple[list[str], list[tuple]]:
     with Postgres() as database:
-        database.query("CREATE TABLE posts (id int PRIMARY KEY, text text, rating real, sentiment real)")
-        with serve(Path(__file__).parent, {"postgresql://app@database/app": database.url}) as kinesis:
+        database.query((EXAMPLES / "sentiment/schema.sql").read_text())
+        with serve("sentiment", {"postgresql://app@database/app": database.url}) as kinesis:
             total = put(kinesis, "posts", posts())
             eventually(lambda: database.query("SELECT count(*) FROM posts") == [(total,)], seconds=120, what="all posts")
         return ["people say", "posts", "the function says"], database.query(SUMMARY)

@@ -6,11 +6,10 @@ The log is generated: the shop cannot take payments for half an hour. The table 
 from __future__ import annotations
 
 from datetime import datetime, timedelta, timezone
-from pathlib import Path
 from pipes.programs import OpenSearch
 from random import Random
 
-from examples.application import put, serve
+from examples.application import on_this_machine, put
 from harness.kinesis import eventually
 
 LINES = 10_000
@@ -46,11 +45,11 @@ def lines() -> list[str]:
     return [*found, r'203.0.113.9 - - [12/Mar/2026:23:59:59 +0000] "\x16\x03\x01" 400 157']
 
 
-def run() -> tuple[list[str], list[tuple]]:
+def run(serve=on_this_machine) -> tuple[list[str], list[tuple]]:
     with OpenSearch() as opensearch:
         # The pipe would create it too, but only with the first line, and a search fails until then.
         opensearch.request("logs", "PUT")
-        with serve(Path(__file__).parent, {"http://opensearch:9200": opensearch.url}) as kinesis:
+        with serve("logs", {"http://opensearch:9200": opensearch.url}) as kinesis:
             total = put(kinesis, "logs", [(line.split()[0], {"log": line}) for line in lines()])
             eventually(lambda: opensearch.request("logs/_count")["count"] == total, seconds=240, what="all lines")
         pages = opensearch.request("logs/_search", "POST", SEARCH)["aggregations"]["pages"]["buckets"]

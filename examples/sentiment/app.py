@@ -2,17 +2,20 @@
 
 import base64
 import json
+from typing import Any
 
-from vaderSentiment.vaderSentiment import SentimentIntensityAnalyzer
+from vaderSentiment.vaderSentiment import SentimentIntensityAnalyzer  # type: ignore
+
+Json = dict[str, Any]
 
 analyzer = SentimentIntensityAnalyzer()
 
 
-def handler(event, context):
+def handler(event: Json, context: object) -> Json:
     return {"records": [judge(record) for record in event["records"]]}
 
 
-def judge(record):
+def judge(record: Json) -> Json:
     post = json.loads(base64.b64decode(record["data"]))
     post["sentiment"] = analyzer.polarity_scores(post["text"])["compound"]
     data = base64.b64encode(json.dumps(post).encode()).decode()

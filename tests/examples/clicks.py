@@ -8,14 +8,15 @@ from __future__ import annotations
 import csv
 import gzip
 import time
-from pathlib import Path
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pipes.programs import Postgres
+from threading import Thread
 
-from examples.application import BATCH, dataset, put, serve
-from examples.clicks.dashboard import dashboard
+from examples.application import BATCH, EXAMPLES, dataset, load, on_this_machine, put
 from harness.kinesis import eventually
 
-TABLE = "CREATE TABLE clicks (session_id text, event text, timestamp timestamp, platform text, step int)"
+TABLE = (EXAMPLES / "clicks/schema.sql").read_text()
 PLATFORMS = ("desktop", "mobile", "tablet")
 SUMMARY = f"""
 SELECT name, {", ".join(f"count(*) FILTER (WHERE platform = '{platform}')" for platform in PLATFORMS)}
@@ -33,10 +34,19 @@ def clicks() -> list[tuple[str, dict]]:
     return [(row["session_id"], row) for row in sorted(rows, key=lambda row: row["timestamp"])]
 
 
-def run(seconds: float = 20) -> tuple[list[str], list[tuple]]:
+@contextmanager
+def dashboard(database: Postgres) -> Iterator[str]:
+    """Gives the address of the page."""
+    with load("clicks", "dashboard.py")["dashboard"](database.url, port=0) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+def run(serve=on_this_machine, seconds: float = 20) -> tuple[list[str], list[tuple]]:
     with Postgres() as database:
         database.query(TABLE)
-        with serve(Path(__file__).parent, {"postgresql://app@database/app": database.url}) as kinesis, dashboard(database) as url:
+        with serve("clicks", {"postgresql://app@database/app": database.url}) as kinesis, dashboard(database) as url:
             print(f"Open {url}\n", flush=True)
             data, start = clicks(), time.monotonic()
             for first in range(0, len(data), BATCH):

@@ -2,13 +2,16 @@
 
 import base64
 import json
+from typing import Any
+
+Json = dict[str, Any]
 
 
-def handler(event, context):
+def handler(event: Json, context: object) -> Json:
     return {"records": [warn(record) for record in event["records"]]}
 
 
-def warn(record):
+def warn(record: Json) -> Json:
     reading = json.loads(base64.b64decode(record["data"]))
     alert = {
         "labels": {"alertname": "Storm", "airport": reading["origin"], "time": reading["time_hour"]},

@@ -2,6 +2,9 @@
 
 import base64
 import json
+from typing import Any
+
+Json = dict[str, Any]
 
 STEPS = {
     "product_view": 1,
@@ -14,11 +17,11 @@ STEPS = {
 }
 
 
-def handler(event, context):
+def handler(event: Json, context: object) -> Json:
     return {"records": [add_step(record) for record in event["records"]]}
 
 
-def add_step(record):
+def add_step(record: Json) -> Json:
     click = json.loads(base64.b64decode(record["data"]))
     click["step"] = STEPS.get(click["event"], 0)
     return {"recordId": record["recordId"], "result": "Ok", "data": base64.b64encode(json.dumps(click).encode()).decode()}

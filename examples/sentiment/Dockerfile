@@ -1,0 +1,5 @@
+FROM public.ecr.aws/lambda/python:3.12
+COPY requirements.txt ./
+RUN pip install --no-cache-dir --requirement requirements.txt
+COPY app.py ./
+CMD ["app.handler"]

@@ -37,6 +37,10 @@ pub struct ColumnSource {
     /// How the field writes binary data: `Base64` or `Hex`. Without it, text that is valid in both is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encoding: Option<BinaryEncoding>,
+    /// Whether a number is rounded to the digits of the column, and a time is cut to its date in UTC. Otherwise such a value is
+    /// rejected.
+    #[serde(default)]
+    pub round: bool,
     /// In place of a field: `PartitionKey`, `SequenceNumber`, `SubSequenceNumber`, `ShardId`, `ArrivalTime`, or `Data` for the
     /// whole record.
     #[serde(default, skip_serializing_if = "Option::is_none")]

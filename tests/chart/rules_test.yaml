@@ -107,6 +107,31 @@ tests:
               runbook: docs/runbooks/pipe-not-ready.md
               console: /console/pipes
 
+  - name: pipes that give up records, at once, later and never
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_pipe_records_given_up_total{namespace="a", pipe="first"}', values: '3x60'}
+      - {series: 'anabranch_pipe_records_given_up_total{namespace="a", pipe="later"}', values: '0x19 1x40'}
+      - {series: 'anabranch_pipe_records_given_up_total{namespace="a", pipe="well"}', values: '0x60'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: AnabranchPipeDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pipe: first}
+            exp_annotations:
+              summary: 'Pipe first has dead-lettered or discarded records'
+              runbook: docs/runbooks/pipe-dead-letters.md
+              console: /console/pipes
+      - eval_time: 22m
+        alertname: AnabranchPipeDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pipe: later}
+            exp_annotations:
+              summary: 'Pipe later has dead-lettered or discarded records'
+              runbook: docs/runbooks/pipe-dead-letters.md
+              console: /console/pipes
+      - {eval_time: 40m, alertname: AnabranchPipeDeadLetters, exp_alerts: []}
+
   - name: what the autoscaler says of itself
     interval: 15s
     input_series:

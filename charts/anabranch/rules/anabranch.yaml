@@ -68,6 +68,16 @@ groups:
           summary: 'Pipe {{ $labels.pipe }} does not process its records: kubectl get pipe {{ $labels.pipe }} shows why'
           runbook: docs/runbooks/pipe-not-ready.md
           console: '/console/pipes'
+      # The second part finds a series that begins above 0, which has no increase.
+      - alert: AnabranchPipeDeadLetters
+        expr: |
+          sum by (namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
+          or sum by (namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
+          runbook: docs/runbooks/pipe-dead-letters.md
+          console: '/console/pipes'
       - alert: AnabranchHotKey
         expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
         for: 2m

@@ -304,6 +304,16 @@ data:
               summary: 'Pipe {{ $labels.pipe }} does not process its records: kubectl get pipe {{ $labels.pipe }} shows why'
               runbook: docs/runbooks/pipe-not-ready.md
               console: '/console/pipes'
+          # The second part finds a series that begins above 0, which has no increase.
+          - alert: AnabranchPipeDeadLetters
+            expr: |
+              sum by (namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
+              or sum by (namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+            labels: {severity: warning}
+            annotations:
+              summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
+              runbook: docs/runbooks/pipe-dead-letters.md
+              console: '/console/pipes'
           - alert: AnabranchHotKey
             expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
             for: 2m
@@ -425,6 +435,23 @@ data:
             annotations:
               summary: 'The {{ $labels.certificate }} certificate {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
               runbook: docs/runbooks/certificate-expiring.md
+---
+# Source: anabranch/templates/worker/function-defaults.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-function-defaults
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+data:
+  AWS_DEFAULT_REGION: "us-east-1"
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1182,7 +1209,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 93c38967a7e09d5045156e6708ce69af641df5893178f41482e0746db849d2b5
+        checksum/config: 73e1d6f5450503f461e685a159036f6d06557aeb397fa2a134fd370076feb74f
     spec:
       automountServiceAccountToken: false
       securityContext:

@@ -1,168 +1,160 @@
 //! Turns records into the bytes of a file.
 
-use std::io::{self, Write};
+use std::borrow::Cow;
+use std::io::Write;
 use std::sync::Arc;
 
 use anabranch_crds::pipe::{Compression, FileFormat};
-use anabranch_wire::Blob;
-use arrow_json::ReaderBuilder;
-use arrow_json::reader::infer_json_schema;
-use arrow_schema::SchemaRef;
 use flate2::write::GzEncoder;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{GzipLevel, ZstdLevel};
 use parquet::file::properties::WriterProperties;
-use serde::de::IgnoredAny;
+use tokio::task::spawn_blocking;
 
-/// Records that are decoded together.
-const ROWS_MAX: usize = 8_192;
+use super::rows::{EncodeError, Table, chunks};
+use crate::batch::UserRecord;
+use crate::decode::RecordError;
+use crate::mapping::{AddedFields, Mapper};
+
+/// What a file has for each record.
+#[derive(Clone, Debug)]
+pub(super) enum Content {
+    Raw,
+    Lines(Arc<AddedFields>),
+    /// A line with the values of a table's columns.
+    Rows(Arc<Mapper>),
+    Parquet(Arc<Table>),
+}
 
 /// The end of the file name.
-pub(crate) fn extension(format: FileFormat, compression: Compression) -> &'static str {
+pub(super) fn extension(format: FileFormat, compression: Compression) -> &'static str {
     match (format, compression) {
         (FileFormat::Parquet, _) => "parquet",
         (FileFormat::JsonLines, Compression::Gzip) => "json.gz",
         (FileFormat::JsonLines, Compression::Zstd) => "json.zst",
         (FileFormat::JsonLines, Compression::None) => "json",
+        (FileFormat::Raw, Compression::Gzip) => "raw.gz",
+        (FileFormat::Raw, Compression::Zstd) => "raw.zst",
+        (FileFormat::Raw, Compression::None) => "raw",
     }
 }
 
-/// Whether a record can be in a file of this format.
-pub(crate) fn check(format: FileFormat, data: &[u8]) -> Result<(), String> {
-    let is_object = || data.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'{');
-    if format == FileFormat::JsonLines
-        || is_object() && serde_json::from_slice::<IgnoredAny>(data).is_ok()
-    {
-        Ok(())
-    } else {
-        Err(
-            "the record is not a JSON object, which Parquet needs: use the format JsonLines"
-                .to_owned(),
-        )
+/// JSON on one line, or other data with all its bytes.
+pub(super) fn line<'a>(
+    added: &AddedFields,
+    record: &'a UserRecord,
+) -> Result<Cow<'a, [u8]>, RecordError> {
+    if !added.is_empty() {
+        return added.line(record);
     }
+    let data = record.data.as_ref();
+    if memchr::memchr(b'\n', data).is_none() {
+        return Ok(Cow::Borrowed(data));
+    }
+    // A scalar may well be binary data that starts with a line feed.
+    let is_nested = matches!(data.trim_ascii_start().first(), Some(b'{' | b'['));
+    if is_nested && let Ok(json) = record.json() {
+        return Ok(json.line_bytes());
+    }
+    // Text can be read line by line. Nobody could tell where binary data ends.
+    let is_control = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r\x0C\x1B".contains(byte);
+    let is_text = !data.iter().any(is_control) && std::str::from_utf8(data).is_ok();
+    let lines = data.strip_suffix(b"\n").unwrap_or(data);
+    let is_one_line = !data.iter().any(is_control) && !lines.contains(&b'\n');
+    (is_text || is_one_line)
+        .then_some(Cow::Borrowed(lines))
+        .ok_or(RecordError::NotLine)
 }
 
-/// The content of a file. Without a schema, the fields of the records are the columns of a Parquet file.
-pub(crate) fn encode(
-    format: FileFormat,
-    compression: Compression,
-    schema: Option<SchemaRef>,
-    records: &[Blob],
-) -> anyhow::Result<Vec<u8>> {
-    match format {
-        FileFormat::JsonLines => Ok(match compression {
-            Compression::None => write_lines(records, Vec::new())?,
-            Compression::Gzip => {
-                let encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-                write_lines(records, encoder)?.finish()?
-            }
-            Compression::Zstd => {
-                let encoder = zstd::Encoder::new(Vec::new(), 1)?;
-                write_lines(records, encoder)?.finish()?
-            }
-        }),
-        FileFormat::Parquet => encode_parquet(compression, schema, records),
-    }
-}
-
-/// Writes each record as one line of JSON.
-pub(super) fn write_lines<W: Write>(records: &[Blob], mut output: W) -> io::Result<W> {
-    for record in records {
-        let data = record.as_ref().trim_ascii();
-        if data.contains(&b'\n') {
-            // A document over several lines. Text that is no JSON keeps its words.
-            if let Ok(document) = serde_json::from_slice::<serde_json::Value>(data) {
-                output.write_all(document.to_string().as_bytes())?;
-            } else {
-                let lines: Vec<_> = data.split(|byte| *byte == b'\n').collect();
-                output.write_all(&lines.join(&b' '))?;
-            }
-        } else {
-            output.write_all(data)?;
-        }
-        output.write_all(b"\n")?;
-    }
-    Ok(output)
-}
-
-fn encode_parquet(
-    compression: Compression,
-    schema: Option<SchemaRef>,
-    records: &[Blob],
-) -> anyhow::Result<Vec<u8>> {
-    let lines = write_lines(records, Vec::new())?;
-    let schema = match schema {
-        Some(schema) => schema,
-        None => Arc::new(infer_json_schema(&lines[..], None)?.0),
-    };
+pub(super) fn parquet_properties(compression: Compression) -> WriterProperties {
     let compression = match compression {
         Compression::None => parquet::basic::Compression::UNCOMPRESSED,
         Compression::Gzip => parquet::basic::Compression::GZIP(GzipLevel::default()),
         Compression::Zstd => parquet::basic::Compression::ZSTD(ZstdLevel::default()),
     };
-    let properties = WriterProperties::builder()
-        .set_compression(compression)
-        .set_created_by("anabranch".to_owned());
-    let mut writer =
-        ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(properties.build()))?;
-    let reader = ReaderBuilder::new(schema)
-        // A field can be a number in one record and a text in another.
-        .with_coerce_primitive(true)
-        .with_batch_size(ROWS_MAX.min(records.len()))
-        .build(&lines[..])?;
-    for rows in reader {
-        writer.write(&rows?)?;
-    }
-    Ok(writer.into_inner()?)
+    let properties = WriterProperties::builder().set_compression(compression);
+    properties.set_created_by("anabranch".to_owned()).build()
 }
 
-#[cfg(test)]
-mod tests {
-    use std::io::Read as _;
-
-    use super::*;
-
-    fn records(texts: &[&str]) -> Vec<Blob> {
-        let bytes = texts.iter().map(|text| text.as_bytes().to_vec());
-        bytes.map(Blob::from).collect()
+/// The content of a file. Another thread encodes a few records at a time, so no copy of all of them is made.
+pub(super) async fn encode(
+    content: &Content,
+    compression: Compression,
+    records: &[&UserRecord],
+) -> Result<Vec<u8>, EncodeError> {
+    let mut encoder = Encoder::new(content, compression)?;
+    let width = match content {
+        Content::Parquet(table) => table.width(),
+        _ => 1,
+    };
+    for chunk in chunks(records, width) {
+        let chunk: Vec<UserRecord> = chunk.iter().copied().cloned().collect();
+        encoder = spawn_blocking(move || encoder.add(&chunk).map(|()| encoder)).await??;
     }
+    spawn_blocking(move || encoder.finish()).await?
+}
 
-    #[test]
-    fn each_record_is_one_line() {
-        let records = records(&["{\"a\": 1}\n", "{\n  \"b\": 2\n}", "two\nwords"]);
-        let encode = |compression| {
-            encode(FileFormat::JsonLines, compression, None, &records).expect("encoded")
-        };
-        let expected = "{\"a\": 1}\n{\"b\":2}\ntwo words\n";
-        assert_eq!(encode(Compression::None), expected.as_bytes());
-        let mut text = String::new();
-        flate2::read::GzDecoder::new(&encode(Compression::Gzip)[..])
-            .read_to_string(&mut text)
-            .expect("gzip");
-        assert_eq!(text, expected);
-    }
+enum Encoder {
+    Bytes(Content, Compressor),
+    Parquet(Arc<Table>, Box<ArrowWriter<Vec<u8>>>),
+}
 
-    #[test]
-    fn the_fields_of_all_records_are_the_columns() {
-        use parquet::file::reader::{FileReader as _, SerializedFileReader};
-        let records = records(&[r#"{"id": 1, "tags": ["a"]}"#, r#"{"id": 2.5, "name": "x"}"#]);
-        let file = encode(FileFormat::Parquet, Compression::Zstd, None, &records).expect("encoded");
-        let reader = SerializedFileReader::new(bytes::Bytes::from(file)).expect("Parquet");
-        let rows: Vec<String> = reader
-            .get_row_iter(None)
-            .expect("rows")
-            .map(|row| row.expect("a row").to_string())
-            .collect();
-        assert_eq!(rows.len(), 2);
-        assert!(rows[1].contains("2.5") && rows[1].contains('x'), "{rows:?}");
-    }
+enum Compressor {
+    None(Vec<u8>),
+    Gzip(Box<GzEncoder<Vec<u8>>>),
+    Zstd(zstd::Encoder<'static, Vec<u8>>),
+}
 
-    #[test]
-    fn a_column_needs_an_object() {
-        assert!(check(FileFormat::Parquet, b" {\"a\": 1}").is_ok());
-        for data in [&b"1"[..], b"{", b"[{}]", b""] {
-            assert!(check(FileFormat::Parquet, data).is_err());
-            assert!(check(FileFormat::JsonLines, data).is_ok());
+impl Encoder {
+    fn new(content: &Content, compression: Compression) -> Result<Self, EncodeError> {
+        if let Content::Parquet(table) = content {
+            let properties = Some(parquet_properties(compression));
+            let writer = ArrowWriter::try_new(Vec::new(), Arc::clone(&table.schema), properties)?;
+            return Ok(Self::Parquet(Arc::clone(table), Box::new(writer)));
         }
+        let compressor = match compression {
+            Compression::None => Compressor::None(Vec::new()),
+            Compression::Gzip => {
+                Compressor::Gzip(GzEncoder::new(Vec::new(), flate2::Compression::fast()).into())
+            }
+            Compression::Zstd => Compressor::Zstd(zstd::Encoder::new(Vec::new(), 1)?),
+        };
+        Ok(Self::Bytes(content.clone(), compressor))
+    }
+
+    fn add(&mut self, records: &[UserRecord]) -> Result<(), EncodeError> {
+        let (content, compressor) = match self {
+            Self::Parquet(table, writer) => return Ok(writer.write(&table.rows(records)?)?),
+            Self::Bytes(content, compressor) => (content, compressor),
+        };
+        let mut bytes = Vec::new();
+        for record in records {
+            match content {
+                Content::Lines(added) => bytes.extend_from_slice(&line(added, record)?),
+                Content::Rows(mapper) => {
+                    mapper.row(record)?.write_json(mapper.columns(), &mut bytes)
+                }
+                Content::Raw | Content::Parquet(_) => {
+                    bytes.extend_from_slice(record.data.as_ref());
+                    continue;
+                }
+            }
+            bytes.push(b'\n');
+        }
+        let output: &mut dyn Write = match compressor {
+            Compressor::None(output) => output,
+            Compressor::Gzip(output) => output,
+            Compressor::Zstd(output) => output,
+        };
+        Ok(output.write_all(&bytes)?)
+    }
+
+    fn finish(self) -> Result<Vec<u8>, EncodeError> {
+        Ok(match self {
+            Self::Bytes(_, Compressor::None(output)) => output,
+            Self::Bytes(_, Compressor::Gzip(output)) => output.finish()?,
+            Self::Bytes(_, Compressor::Zstd(output)) => output.finish()?,
+            Self::Parquet(_, writer) => writer.into_inner()?,
+        })
     }
 }

@@ -1,311 +1,164 @@
-//! Appends records to a table of Apache Iceberg, each exactly once.
+//! Appends records to a table of Apache Iceberg. A batch is one snapshot.
 //!
-//! Each commit notes the name of its files in the summary of the snapshot. A worker that repeats a commit finds it there. Files of
-//! a failed attempt stay in the store, until the table's `remove_orphan_files` deletes them.
-//! Source: <https://iceberg.apache.org/spec/#snapshots>
+//! Files of a failed attempt stay in the store, until the table's `remove_orphan_files` deletes them.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, PoisonError, RwLock};
 
-use anabranch_crds::Secrets;
-use anabranch_crds::pipe::IcebergTarget;
-use anabranch_wire::Blob;
-use arrow_json::ReaderBuilder;
+use anabranch_crds::DesiredPipe;
+use anabranch_crds::pipe::{IcebergTarget, Mapping};
 use async_trait::async_trait;
-use iceberg::arrow::{RecordBatchPartitionSplitter, schema_to_arrow_schema};
-use iceberg::io::S3_ACCESS_KEY_ID;
-use iceberg::spec::{DataFile, DataFileFormat, TableMetadata};
-use iceberg::table::Table;
-use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
-use iceberg::writer::base_writer::data_file_writer::DataFileWriterBuilder;
-use iceberg::writer::file_writer::ParquetWriterBuilder;
-use iceberg::writer::file_writer::location_generator::{
-    DefaultFileNameGenerator, DefaultLocationGenerator,
-};
-use iceberg::writer::file_writer::rolling_writer::RollingFileWriterBuilder;
-use iceberg::writer::partitioning::PartitioningWriter as _;
-use iceberg::writer::partitioning::fanout_writer::FanoutWriter;
-use iceberg::writer::{IcebergWriter as _, IcebergWriterBuilder as _};
-use iceberg::{
-    Catalog, CatalogBuilder as _, Error, ErrorKind, Namespace, NamespaceIdent, TableCommit,
-    TableCreation, TableIdent,
-};
-use iceberg_catalog_rest::{RestCatalog, RestCatalogBuilder};
-use parquet::basic::{Compression, ZstdLevel};
-use parquet::file::properties::WriterProperties;
-use tokio::task::yield_now;
+use iceberg::arrow::schema_to_arrow_schema;
+use iceberg::spec::TableMetadata;
+use iceberg::{Catalog as _, CatalogBuilder as _, Error, ErrorKind, TableIdent};
+use iceberg_catalog_rest::RestCatalog;
 
-use super::encoding::write_lines;
+use super::iceberg_commit::CommitOnce;
 use super::iceberg_storage::S3StorageFactory;
-use super::rows::RowChecker;
-use super::target::Folders;
-
-/// The header that asks the catalog for the keys of the store.
-const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
-/// How long the catalog may take to respond.
-const TIMEOUT: Duration = Duration::from_mins(1);
-/// Rows that are decoded together.
-const ROWS: usize = 8_192;
-/// The property of a snapshot with the pipe and the name of the files.
-const FILES: &str = "anabranch.files";
+use super::rows::{Table, rejections};
+use super::{CAPABILITIES, iceberg_files};
+use crate::batch::{Batch, UserRecord};
+use crate::connection::{CatalogToken, Connector, connection_failure};
+use crate::mapping::UnmappedFields;
+use crate::targets::{Capabilities, DeliveryError, Target, describe};
 
 #[derive(Debug)]
 pub(crate) struct IcebergTable {
     catalog: RestCatalog,
+    token: CatalogToken,
     table: TableIdent,
     name: String,
     pipe: String,
-    rows: RowChecker,
+    mapping: Mapping,
+    /// As of the last time that the table was loaded.
+    columns: RwLock<Arc<Table>>,
+    unmapped: UnmappedFields,
 }
 
 impl IcebergTable {
-    /// Opens a table that exists. The error says what is missing.
-    pub(super) async fn open(
-        pipe: &str,
+    /// Opens a table that exists.
+    pub(crate) async fn open(
+        pipe: &DesiredPipe,
         settings: &IcebergTarget,
-        secrets: &Secrets,
-    ) -> Result<Self, String> {
-        let mut properties: HashMap<String, String> =
-            settings.properties.clone().into_iter().collect();
-        if let Some(name) = &settings.credentials {
-            let secret = secrets.get(name);
-            let secret =
-                secret.ok_or_else(|| format!("the Secret {name} does not exist: create it"))?;
-            properties.extend(secret.clone());
-        }
-        properties.insert("uri".to_owned(), settings.catalog.clone());
-        if !properties.contains_key(S3_ACCESS_KEY_ID) {
-            properties.insert(
-                ACCESS_DELEGATION.to_owned(),
-                "vended-credentials".to_owned(),
-            );
-        }
-        let describe = |error: Error| format!("to.iceberg: {}", message(&error));
-        let client = iceberg_http::Client::builder().timeout(TIMEOUT).build();
-        let catalog = RestCatalogBuilder::default()
-            .with_client(client.map_err(|error| error.to_string())?)
-            .with_storage_factory(Arc::new(S3StorageFactory))
-            .load("anabranch", properties);
-        let catalog = catalog.await.map_err(describe)?;
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
         let name = &settings.table;
-        let table = TableIdent::from_strs(name.split('.')).map_err(describe)?;
-        let loaded = catalog.load_table(&table).await;
-        let loaded = loaded.map_err(|error| match error.kind() {
-            ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound => {
-                format!("the table {name} does not exist: create it, with a column for each field")
-            }
-            _ => describe(error),
-        })?;
-        let schema = loaded.metadata().current_schema();
-        let schema = Arc::new(schema_to_arrow_schema(schema).map_err(describe)?);
+        let failed = |error| failure(name, &error);
+        let connection = connector.iceberg(settings)?;
+        let stores = connection.stores;
+        let catalog = connection
+            .builder
+            .with_storage_factory(Arc::new(S3StorageFactory { stores }));
+        let catalog = catalog
+            .load("anabranch", connection.properties)
+            .await
+            .map_err(failed)?;
+        let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
+        let loaded = catalog.load_table(&table).await.map_err(failed)?;
         Ok(Self {
+            columns: RwLock::new(columns(loaded.metadata(), &pipe.mapping)?),
             catalog,
+            token: connection.token,
             table,
             name: name.clone(),
-            pipe: pipe.to_owned(),
-            rows: RowChecker::new(schema).map_err(|error| error.to_string())?,
+            pipe: pipe.name.clone(),
+            mapping: pipe.mapping.clone(),
+            unmapped: UnmappedFields::default(),
         })
     }
 
-    pub(super) fn name(&self) -> &str {
-        &self.name
+    /// Notices new and widened columns.
+    fn update(&self, metadata: &TableMetadata) -> Result<Arc<Table>, DeliveryError> {
+        let columns = columns(metadata, &self.mapping)?;
+        *self.columns.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&columns);
+        Ok(columns)
     }
 
-    /// Whether the data of a record is a row of the table.
-    pub(super) fn check(&self, data: &[u8]) -> Result<(), String> {
-        self.rows.check(data)
+    async fn of_catalog<T>(&self, result: iceberg::Result<T>) -> Result<T, DeliveryError> {
+        if result.is_err() {
+            self.token.renew_soon().await;
+        }
+        result.map_err(|error| failure(&self.name, &error))
     }
 
-    pub(super) async fn append(&self, name: &str, folders: &Folders) -> anyhow::Result<()> {
-        let catalog = CommitOnce {
-            catalog: &self.catalog,
-            files: format!("{}/{name}", self.pipe),
-            is_done: AtomicBool::new(false),
-        };
-        let appended = self.commit(&catalog, name, folders).await;
-        if catalog.is_done.load(Ordering::Relaxed) {
+    async fn append(
+        &self,
+        commit: &CommitOnce<'_>,
+        batch: &Batch<'_>,
+    ) -> Result<(), DeliveryError> {
+        let table = commit.load_table(&self.table).await;
+        if commit.is_done() {
             return Ok(());
         }
-        appended
-    }
-
-    async fn commit(
-        &self,
-        catalog: &CommitOnce<'_>,
-        name: &str,
-        folders: &Folders,
-    ) -> anyhow::Result<()> {
-        let table = catalog.load_table(&self.table).await?;
-        let mut files = Vec::new();
-        for records in folders.values() {
-            files.extend(self.write(&table, name, records).await?);
+        let table = self.of_catalog(table).await?;
+        let columns = self.update(table.metadata())?;
+        // Each attempt has other names, so that it replaces no file of a commit that is under way.
+        let prefix = format!("{}-{}-{:08x}", self.pipe, batch.name, fastrand::u32(..));
+        let files = iceberg_files::write(&table, &columns, prefix, batch.records).await;
+        let files = files.map_err(|error| {
+            // The table may have changed since the records were checked.
+            let rejected = rejections(&columns.mapper, batch.records).err();
+            rejected.unwrap_or_else(|| failure(&self.name, &error))
+        })?;
+        let appended = commit.append(&table, files).await;
+        if commit.is_done() {
+            return Ok(());
         }
-        let transaction = Transaction::new(&table);
-        let summary = HashMap::from([(FILES.to_owned(), catalog.files.clone())]);
-        let append = transaction.fast_append().with_check_duplicate(false);
-        let append = append.set_snapshot_properties(summary);
-        let transaction = append.add_data_files(files).apply(transaction)?;
-        transaction.commit(catalog).await?;
-        Ok(())
-    }
-
-    /// Writes the data files of the records. The names are different for each attempt.
-    async fn write(
-        &self,
-        table: &Table,
-        name: &str,
-        records: &Arc<Vec<Blob>>,
-    ) -> anyhow::Result<Vec<DataFile>> {
-        let metadata = table.metadata();
-        let schema = metadata.current_schema();
-        let prefix = format!("{}-{name}-{:08x}", self.pipe, fastrand::u32(..));
-        let properties = WriterProperties::builder()
-            .set_compression(Compression::ZSTD(ZstdLevel::default()))
-            .set_created_by("anabranch".to_owned());
-        let files = RollingFileWriterBuilder::new_with_default_file_size(
-            ParquetWriterBuilder::new(properties.build(), Arc::clone(schema)),
-            table.file_io().clone(),
-            DefaultLocationGenerator::new(metadata)?,
-            DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
-        );
-        let files = DataFileWriterBuilder::new(files);
-        let rows = Arc::new(schema_to_arrow_schema(schema)?);
-        let lines = write_lines(records, Vec::new())?;
-        let rows = ReaderBuilder::new(rows)
-            .with_coerce_primitive(true)
-            .with_batch_size(ROWS)
-            .build(&lines[..])?;
-        let partitions = metadata.default_partition_spec();
-        if partitions.is_unpartitioned() {
-            let mut files = files.build(None).await?;
-            for rows in rows {
-                files.write(rows?).await?;
-                // Encoding takes a while, and other pipes wait.
-                yield_now().await;
-            }
-            return Ok(files.close().await?);
-        }
-        let splitter = RecordBatchPartitionSplitter::try_new_with_computed_values(
-            Arc::clone(schema),
-            Arc::clone(partitions),
-        )?;
-        let mut files = FanoutWriter::new(files);
-        for rows in rows {
-            for (partition, rows) in splitter.split(&rows?)? {
-                files.write(partition, rows).await?;
-                yield_now().await;
-            }
-        }
-        Ok(files.close().await?)
-    }
-}
-
-/// The text of an error, without the context that is for developers.
-fn message(error: &Error) -> String {
-    let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
-    format!("{}{}", error.message(), cause.unwrap_or_default())
-}
-
-/// The catalog for one commit. A commit reads the table again each time before it replaces it, and fails here if the table has
-/// these files already.
-#[derive(Debug)]
-struct CommitOnce<'a> {
-    catalog: &'a RestCatalog,
-    files: String,
-    is_done: AtomicBool,
-}
-
-impl CommitOnce<'_> {
-    fn contains_files(&self, metadata: &TableMetadata) -> bool {
-        let mut summaries = metadata.snapshots().map(|snapshot| snapshot.summary());
-        summaries.any(|summary| summary.additional_properties.get(FILES) == Some(&self.files))
+        self.of_catalog(appended).await
     }
 }
 
 #[async_trait]
-impl Catalog for CommitOnce<'_> {
-    async fn load_table(&self, table: &TableIdent) -> iceberg::Result<Table> {
-        let table = self.catalog.load_table(table).await?;
-        if self.contains_files(table.metadata()) {
-            self.is_done.store(true, Ordering::Relaxed);
-            return Err(Error::new(
-                ErrorKind::PreconditionFailed,
-                "the table has these files already",
-            ));
-        }
-        Ok(table)
+impl Target for IcebergTable {
+    fn capabilities(&self) -> Capabilities {
+        CAPABILITIES
     }
 
-    async fn update_table(&self, commit: TableCommit) -> iceberg::Result<Table> {
-        self.catalog.update_table(commit).await
+    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+        let columns = self.columns.read().unwrap_or_else(PoisonError::into_inner);
+        self.unmapped.count(&columns.mapper.row(record)?.unmapped);
+        Ok(())
     }
 
-    async fn list_namespaces(
-        &self,
-        parent: Option<&NamespaceIdent>,
-    ) -> iceberg::Result<Vec<NamespaceIdent>> {
-        self.catalog.list_namespaces(parent).await
+    async fn refresh(&self) -> Result<(), DeliveryError> {
+        let table = self
+            .of_catalog(self.catalog.load_table(&self.table).await)
+            .await?;
+        self.update(table.metadata()).map(drop)
     }
 
-    async fn create_namespace(
-        &self,
-        namespace: &NamespaceIdent,
-        properties: HashMap<String, String>,
-    ) -> iceberg::Result<Namespace> {
-        self.catalog.create_namespace(namespace, properties).await
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let commit = CommitOnce::new(&self.catalog, &self.pipe, batch.name);
+        self.append(&commit, batch).await
     }
 
-    async fn get_namespace(&self, namespace: &NamespaceIdent) -> iceberg::Result<Namespace> {
-        self.catalog.get_namespace(namespace).await
+    async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
+        Ok(format!("write it to a row of {}", self.name))
     }
 
-    async fn namespace_exists(&self, namespace: &NamespaceIdent) -> iceberg::Result<bool> {
-        self.catalog.namespace_exists(namespace).await
+    fn unmapped(&self) -> Option<(u64, String)> {
+        Some((self.unmapped.total(), self.unmapped.summary()?))
     }
+}
 
-    async fn update_namespace(
-        &self,
-        namespace: &NamespaceIdent,
-        properties: HashMap<String, String>,
-    ) -> iceberg::Result<()> {
-        self.catalog.update_namespace(namespace, properties).await
+fn columns(metadata: &TableMetadata, mapping: &Mapping) -> Result<Arc<Table>, DeliveryError> {
+    let schema = schema_to_arrow_schema(metadata.current_schema());
+    let schema =
+        schema.map_err(|error| DeliveryError::Configuration(error.message().to_owned()))?;
+    Table::of_schema(schema, mapping).map(Arc::new)
+}
+
+/// No error of a catalog or a store is about a record.
+fn failure(table: &str, error: &Error) -> DeliveryError {
+    let mut causes = std::iter::successors(std::error::Error::source(error), |it| it.source());
+    if let Some(cause) = causes.find_map(|cause| cause.downcast_ref::<DeliveryError>()) {
+        return cause.clone();
     }
-
-    async fn drop_namespace(&self, namespace: &NamespaceIdent) -> iceberg::Result<()> {
-        self.catalog.drop_namespace(namespace).await
-    }
-
-    async fn list_tables(&self, namespace: &NamespaceIdent) -> iceberg::Result<Vec<TableIdent>> {
-        self.catalog.list_tables(namespace).await
-    }
-
-    async fn create_table(
-        &self,
-        namespace: &NamespaceIdent,
-        creation: TableCreation,
-    ) -> iceberg::Result<Table> {
-        self.catalog.create_table(namespace, creation).await
-    }
-
-    async fn drop_table(&self, table: &TableIdent) -> iceberg::Result<()> {
-        self.catalog.drop_table(table).await
-    }
-
-    async fn purge_table(&self, table: &TableIdent) -> iceberg::Result<()> {
-        self.catalog.purge_table(table).await
-    }
-
-    async fn table_exists(&self, table: &TableIdent) -> iceberg::Result<bool> {
-        self.catalog.table_exists(table).await
-    }
-
-    async fn rename_table(&self, from: &TableIdent, to: &TableIdent) -> iceberg::Result<()> {
-        self.catalog.rename_table(from, to).await
-    }
-
-    async fn register_table(&self, table: &TableIdent, location: String) -> iceberg::Result<Table> {
-        self.catalog.register_table(table, location).await
+    match error.kind() {
+        ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound => DeliveryError::Configuration(
+            format!("the table {table} does not exist: create it, with a column for each field"),
+        ),
+        ErrorKind::FeatureUnsupported => DeliveryError::Configuration(error.message().to_owned()),
+        // With the status and the response of the catalog.
+        _ => connection_failure(describe(error)),
     }
 }

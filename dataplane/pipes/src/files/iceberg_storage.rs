@@ -4,14 +4,12 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use anabranch_crds::pipe::S3Location;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use iceberg::io::{
-    CLIENT_REGION, FileMetadata, FileRead, FileWrite, InputFile, OutputFile, S3_ACCESS_KEY_ID,
-    S3_ENDPOINT, S3_REGION, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN, Storage, StorageConfig,
+    FileMetadata, FileRead, FileWrite, InputFile, OutputFile, Storage, StorageConfig,
     StorageFactory,
 };
 use iceberg::{Error, ErrorKind, Result};
@@ -20,17 +18,22 @@ use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutPayload};
 use serde::{Deserialize, Serialize};
 
-use super::s3::builder;
+use crate::connection::{S3Stores, s3_failure};
+use crate::targets::DeliveryError;
 
 /// Opens the store with the properties of the catalog.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct S3StorageFactory;
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct S3StorageFactory {
+    #[serde(skip)]
+    pub(super) stores: S3Stores,
+}
 
 #[typetag::serde]
 impl StorageFactory for S3StorageFactory {
     fn build(&self, config: &StorageConfig) -> Result<Arc<dyn Storage>> {
         Ok(Arc::new(S3Storage {
             properties: config.props().clone(),
+            stores: self.stores.clone(),
             buckets: Arc::default(),
         }))
     }
@@ -39,6 +42,8 @@ impl StorageFactory for S3StorageFactory {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct S3Storage {
     properties: HashMap<String, String>,
+    #[serde(skip)]
+    stores: S3Stores,
     #[serde(skip)]
     buckets: Arc<Mutex<HashMap<String, Arc<AmazonS3>>>>,
 }
@@ -57,33 +62,26 @@ impl S3Storage {
         })?;
         let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
         if !buckets.contains_key(bucket) {
-            let store = Arc::new(self.open(bucket)?);
+            let store = self.stores.open(bucket, &self.properties);
+            let store = Arc::new(store.map_err(unusable)?);
             buckets.insert(bucket.to_owned(), store);
         }
         let store = Arc::clone(&buckets[bucket]);
-        Ok((store, Path::from(path)))
-    }
-
-    fn open(&self, bucket: &str) -> Result<AmazonS3> {
-        let property = |name: &str| self.properties.get(name).cloned();
-        let region = property(CLIENT_REGION).or_else(|| property(S3_REGION));
-        let location = S3Location {
-            bucket: bucket.to_owned(),
-            prefix: String::new(),
-            endpoint: property(S3_ENDPOINT),
-            region: region.unwrap_or_else(|| "us-east-1".to_owned()),
-            credentials: None,
-        };
-        let (id, secret) = (property(S3_ACCESS_KEY_ID), property(S3_SECRET_ACCESS_KEY));
-        let mut builder = builder(&location, id.as_deref().zip(secret.as_deref()));
-        if let Some(token) = property(S3_SESSION_TOKEN) {
-            builder = builder.with_token(token);
-        }
-        builder.build().map_err(failed)
+        // The address is the key as it is. `Path::from` would escape it again.
+        Ok((
+            store,
+            Path::parse(path).unwrap_or_else(|_| Path::from(path)),
+        ))
     }
 }
 
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn failed(error: object_store::Error) -> Error {
+    unusable(s3_failure(&error))
+}
+
+/// The library keeps only its own errors. The cause stays their source.
+fn unusable(error: DeliveryError) -> Error {
     Error::new(ErrorKind::Unexpected, "cannot use the store").with_source(error)
 }
 

@@ -1,26 +1,36 @@
-//! Collects records into files: in Amazon S3 and stores with its API, or in the tables that are made of such files. Few large
-//! files: the records of all shards go into the same ones.
+//! The targets that write files: Amazon S3 and stores with its API, and the tables that are made of such files.
 //!
-//! Each record is in exactly one file:
-//!
-//! 1. **Plan**: store the name of the files, and up to which record of each shard they reach.
-//! 2. **Write** the files.
-//! 3. **Confirm**: store the positions and remove the plan, in one step.
-//!
-//! If a worker ends in between, the next one reads the plan and writes the same records under the same name. A table takes the
-//! files of a name once.
+//! **Invariant:** a target takes the files of a name once. The engine stores the name before it sends them, and after a crash
+//! sends the same records under the same name.
 
+mod arrays;
+mod bucket;
 mod encoding;
+#[cfg(test)]
+mod files_test;
 mod iceberg;
+mod iceberg_commit;
+mod iceberg_files;
 mod iceberg_storage;
-mod lane;
+mod inference;
+mod parquet_columns;
 mod partition;
 mod redshift;
 mod rows;
 mod s3;
-mod target;
-mod writer;
 
-pub(crate) use lane::{FileLane, PLAN_TIMEOUT, TRANSFORMED_PLAN_TIMEOUT};
-pub(crate) use target::FileTarget;
-pub(crate) use writer::{FileInput, FileWriter, Plan, WriterContext};
+use std::time::Duration;
+
+pub(crate) use self::iceberg::IcebergTable;
+pub(crate) use self::redshift::RedshiftTable;
+pub(crate) use self::s3::S3Files;
+use crate::targets::{Capabilities, Confirmation};
+
+const CAPABILITIES: Capabilities = Capabilities {
+    confirmation: Confirmation::Files,
+    // For 512 MiB in thousands of folders. Each request has a shorter deadline of its own.
+    timeout: Duration::from_hours(1),
+    ..Capabilities::DEFAULT
+};
+/// Files that are encoded and sent at the same time.
+const CONCURRENCY: usize = 4;

@@ -1,64 +1,164 @@
-//! The folder of a record, in the form that Hive, Athena, Spark and DuckDB read: `year=2026/month=01/`. Pure.
+//! The folder of a record, in the form that Hive, Athena, Spark and DuckDB read: `country=de/year=2026/`. Pure.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use anabranch_wire::Timestamp;
+use anabranch_crds::pipe::{ColumnSource, Mapping, Period, S3Target};
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use serde_json::Value;
+
+use crate::batch::UserRecord;
+use crate::decode::RecordError;
+use crate::json::Kind;
+use crate::mapping::{DataType, Found, Source, event_time, misfit};
 
 /// Hive's name for the folder of records without the field.
 const MISSING: &str = "__HIVE_DEFAULT_PARTITION__";
+/// The limit of stores that keep their objects in a file system.
+const NAME_BYTES_MAX: usize = 255;
 
-/// Returns the folder, with a slash at its end. Without `fields`, it is the hour of arrival.
-pub(super) fn folder(fields: &[String], arrival: Option<Timestamp>, data: &[u8]) -> String {
-    let mut folder = String::new();
-    if fields.is_empty() {
-        let millis = arrival.map_or(0, Timestamp::as_millis);
-        let time = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
-        let time = time.to_zoned(jiff::tz::TimeZone::UTC);
-        let (year, month, day, hour) = (time.year(), time.month(), time.day(), time.hour());
-        return format!("year={year}/month={month:02}/day={day:02}/hour={hour:02}/");
-    }
-    let data: Value = serde_json::from_slice(data).unwrap_or_default();
-    for field in fields {
-        let value = match &data[field] {
-            Value::Null => MISSING.to_owned(),
-            Value::String(text) if text.is_empty() => MISSING.to_owned(),
-            Value::String(text) => escape(text),
-            value => escape(&value.to_string()),
+#[derive(Debug)]
+pub(super) struct Partitioner {
+    fields: Vec<(String, Source)>,
+    /// Without a source, it is the time of arrival.
+    time: Option<(Option<Source>, Period)>,
+    /// For the folders of all fields.
+    bytes_max: usize,
+}
+
+/// Where a record goes. Cheaper to compare than its text.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Partition {
+    fields: String,
+    /// Year, month, day and hour, as far as the period goes.
+    time: Option<[i16; 4]>,
+}
+
+impl Partitioner {
+    pub(super) fn new(settings: &S3Target, mapping: &Mapping, bytes_max: usize) -> Self {
+        let field = ColumnSource::default();
+        let source = |name: &String| Source::new(name, mapping.get(name).unwrap_or(&field));
+        let fields = settings.partition_by.iter();
+        let time = match &settings.partition_by_time {
+            Some(time) => Some((time.field.as_ref().map(source), time.period)),
+            None => settings
+                .partition_by
+                .is_empty()
+                .then_some((None, Period::Hour)),
         };
-        write!(folder, "{field}={value}/").expect("a string takes everything");
+        Self {
+            fields: fields.map(|name| (name.clone(), source(name))).collect(),
+            time,
+            bytes_max,
+        }
     }
-    folder
+
+    pub(super) fn partition(&self, record: &UserRecord) -> Result<Partition, RecordError> {
+        let mut fields = String::new();
+        for (name, source) in &self.fields {
+            let value = value(name, source.find(record, record.json().ok()))?;
+            let start = fields.len();
+            escape(name, &mut fields);
+            fields.push('=');
+            escape(if value.is_empty() { MISSING } else { &value }, &mut fields);
+            if fields.len() - start > NAME_BYTES_MAX || fields.len() >= self.bytes_max {
+                let field = name.clone();
+                return Err(RecordError::LongPartition { field });
+            }
+            fields.push('/');
+        }
+        let time = match &self.time {
+            Some((Some(Source::Field(path, notation)), _)) => {
+                event_time(record, Some(path), notation.unit)?
+            }
+            Some(_) => event_time(record, None, None)?,
+            None => None,
+        };
+        let time = time.map(|time| self.truncate(Offset::UTC.to_datetime(time)));
+        Ok(Partition { fields, time })
+    }
+
+    /// With a slash at its end.
+    pub(super) fn folder(&self, partition: &Partition) -> String {
+        let mut folder = partition.fields.clone();
+        let names = ["year", "month", "day", "hour"].into_iter().enumerate();
+        for (index, name) in names.take(self.time_depth()) {
+            let written = match partition.time {
+                Some(time) => write!(folder, "{name}={:02}/", time[index]),
+                None => write!(folder, "{name}={MISSING}/"),
+            };
+            written.expect("a string takes everything");
+        }
+        folder
+    }
+
+    /// The folder in release 743f1a3, which knew only top-level fields with exactly the name.
+    pub(super) fn old_folder(&self, record: &UserRecord) -> Result<String, RecordError> {
+        if self.fields.is_empty() {
+            return Ok(self.folder(&self.partition(record)?));
+        }
+        let data: Value = serde_json::from_slice(record.data.as_ref()).unwrap_or_default();
+        let mut folder = String::new();
+        for (name, _) in &self.fields {
+            let value = match &data[name] {
+                Value::Null => String::new(),
+                Value::String(text) => text.clone(),
+                value => value.to_string(),
+            };
+            folder.extend([name, "="]);
+            escape(if value.is_empty() { MISSING } else { &value }, &mut folder);
+            folder.push('/');
+        }
+        Ok(folder)
+    }
+
+    fn time_depth(&self) -> usize {
+        match self.time {
+            None => 0,
+            Some((_, Period::Year)) => 1,
+            Some((_, Period::Month)) => 2,
+            Some((_, Period::Day)) => 3,
+            Some((_, Period::Hour)) => 4,
+        }
+    }
+
+    fn truncate(&self, time: DateTime) -> [i16; 4] {
+        let mut parts = [
+            time.year(),
+            time.month().into(),
+            time.day().into(),
+            time.hour().into(),
+        ];
+        parts[self.time_depth()..].fill(0);
+        parts
+    }
+}
+
+/// Empty for a missing value.
+fn value<'a>(name: &str, found: Found<'a>) -> Result<Cow<'a, str>, RecordError> {
+    Ok(match found {
+        Found::Nothing => Cow::Borrowed(""),
+        Found::Node(node) => match node.kind() {
+            Kind::Null => Cow::Borrowed(""),
+            Kind::String => node
+                .text()
+                .ok_or_else(|| misfit(name, node.raw(), &DataType::Text))?,
+            _ => node.line(),
+        },
+        Found::Text(text) => text,
+        Found::Time(time) => time.date().to_string().into(),
+        Found::Data(record) => String::from_utf8_lossy(record.data.as_ref()),
+    })
 }
 
 /// Escapes characters with a meaning in paths, as Hive does.
-fn escape(text: &str) -> String {
-    let mut escaped = String::new();
+fn escape(text: &str, output: &mut String) {
     for letter in text.chars() {
-        if letter.is_control() || "\"#%'*/:=?\\{}[]^".contains(letter) {
-            write!(escaped, "%{:02X}", u32::from(letter)).expect("a string takes everything");
+        if letter.is_ascii_control() || "\"#%'*/:=?\\{}[]^".contains(letter) {
+            write!(output, "%{:02X}", u32::from(letter)).expect("a string takes everything");
         } else {
-            escaped.push(letter);
+            output.push(letter);
         }
-    }
-    escaped
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn folders_follow_the_time_of_arrival_or_the_fields() {
-        let arrival = Some(Timestamp(1_767_312_000_000));
-        let data = br#"{"country": "de", "path": "a/b=c", "size": 3}"#;
-        let folder = |fields: &[&str]| {
-            let fields: Vec<String> = fields.iter().map(ToString::to_string).collect();
-            folder(&fields, arrival, data)
-        };
-        assert_eq!(folder(&[]), "year=2026/month=01/day=02/hour=00/");
-        assert_eq!(folder(&["country", "size"]), "country=de/size=3/");
-        assert_eq!(folder(&["path"]), "path=a%2Fb%3Dc/");
-        assert_eq!(folder(&["other"]), "other=__HIVE_DEFAULT_PARTITION__/");
     }
 }

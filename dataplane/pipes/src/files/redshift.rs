@@ -1,80 +1,93 @@
 //! Loads files into a table of Amazon Redshift, each exactly once.
 //!
 //! One transaction loads a file, and notes its name in the table `anabranch_files`. A lock on that table keeps two workers from
-//! loading the same file at the same time.
+//! loading the same file at the same time. The file has the values of the columns, so `COPY` has nothing to match or to round.
 //! Source: <https://docs.aws.amazon.com/redshift/latest/dg/r_COPY.html>
 
-use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
 
-use anabranch_crds::Secrets;
-use anabranch_crds::pipe::{Compression, FileFormat, RedshiftTarget, S3Target};
-use tokio_postgres::SimpleQueryMessage;
+use anabranch_crds::DesiredPipe;
+use anabranch_crds::pipe::{Compression, FileFormat, Mapping, RedshiftTarget};
+use async_trait::async_trait;
+use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow};
 
-use super::s3::S3Files;
-use super::target::Folders;
-use crate::postgres::{PostgresClient, quote_table};
+use super::CAPABILITIES;
+use super::bucket::Bucket;
+use super::encoding::Content;
+use super::rows::rejections;
+use crate::batch::{Batch, UserRecord};
+use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
+use crate::mapping::{Column, DataType, Mapper, UnmappedFields};
+use crate::targets::{Capabilities, DeliveryError, Target};
 
 const CREATE_FILES: &str = "CREATE TABLE IF NOT EXISTS anabranch_files \
     (pipe varchar(64) NOT NULL, file varchar(1024) NOT NULL)";
+/// For a look-up, which may have to wake a serverless workgroup.
+const QUERY_TIMEOUT: Duration = Duration::from_mins(2);
+/// For each statement of a load. Redshift cancels it then, which releases the lock.
+const LOAD_TIMEOUT: Duration = Duration::from_mins(15);
 
 #[derive(Debug)]
 pub(crate) struct RedshiftTable {
-    files: S3Files,
-    client: PostgresClient,
+    staging: Bucket,
+    pool: PostgresPool,
     settings: RedshiftTarget,
     pipe: String,
+    mapping: Mapping,
+    /// As of the last time that the columns were read.
+    mapper: RwLock<Arc<Mapper>>,
+    unmapped: UnmappedFields,
 }
 
 impl RedshiftTable {
-    pub(super) fn new(
-        pipe: &str,
+    /// Opens a table that exists.
+    pub(crate) async fn open(
+        pipe: &DesiredPipe,
         settings: &RedshiftTarget,
-        secrets: &Secrets,
-    ) -> Result<Self, String> {
-        let staging = S3Target {
-            location: settings.staging.clone(),
-            format: FileFormat::JsonLines,
-            compression: Some(Compression::Gzip),
-            partition_by: Vec::new(),
-            columns: BTreeMap::new(),
-        };
-        let password = settings.password.as_ref();
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
+        let encoding = (FileFormat::JsonLines, Compression::Gzip);
+        let staging = Bucket::new(&pipe.name, &settings.staging, encoding, connector)?;
+        let (password, tls) = (settings.password.as_ref(), settings.tls.as_ref());
+        let pool = connector.postgres(&settings.url, password, tls)?;
         Ok(Self {
-            files: S3Files::new(pipe, staging, secrets)?,
-            client: PostgresClient::new(&settings.url, password, secrets)?,
+            mapper: RwLock::new(read_columns(&pool, &settings.table, &pipe.mapping).await?),
+            staging,
+            pool,
             settings: settings.clone(),
-            pipe: pipe.to_owned(),
+            pipe: pipe.name.clone(),
+            mapping: pipe.mapping.clone(),
+            unmapped: UnmappedFields::default(),
         })
     }
 
-    pub(super) fn name(&self) -> &str {
-        &self.settings.table
+    /// Notices new and changed columns.
+    async fn update(&self) -> Result<Arc<Mapper>, DeliveryError> {
+        let mapper = read_columns(&self.pool, &self.settings.table, &self.mapping).await?;
+        *self.mapper.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&mapper);
+        Ok(mapper)
     }
 
-    pub(super) async fn load(&self, name: &str, folders: &Folders) -> anyhow::Result<()> {
-        self.files.write(name, folders).await?;
-        // Redshift supports the simple protocol for all of these statements.
-        let client = self.client.open().await?;
-        client.batch_execute(CREATE_FILES).await?;
-        for folder in folders.keys() {
-            let path = self.files.path(folder, name);
-            let [pipe, file] = [&self.pipe, path.as_ref()].map(quote_text);
-            let known =
-                format!("SELECT 1 FROM anabranch_files WHERE pipe = {pipe} AND file = {file}");
-            client
-                .batch_execute("BEGIN; LOCK TABLE anabranch_files")
-                .await?;
-            let known = client.simple_query(&known).await?;
-            let mut known = known.iter();
-            if !known.any(|message| matches!(message, SimpleQueryMessage::Row(_))) {
-                client.batch_execute(&self.copy(path.as_ref())).await?;
-                let note =
-                    format!("INSERT INTO anabranch_files (pipe, file) VALUES ({pipe}, {file})");
-                client.batch_execute(&note).await?;
-            }
-            client.batch_execute("COMMIT").await?;
+    async fn is_loaded(&self, client: &Client, path: &str) -> Result<bool, DeliveryError> {
+        let [pipe, file] = [&self.pipe, path].map(quote_text);
+        let known = format!("SELECT 1 FROM anabranch_files WHERE pipe = {pipe} AND file = {file}");
+        Ok(!query(client, &known).await?.is_empty())
+    }
+
+    async fn load(&self, client: &Client, path: &str) -> Result<(), DeliveryError> {
+        let limit = LOAD_TIMEOUT.as_millis();
+        let begin =
+            format!("BEGIN; SET LOCAL statement_timeout TO {limit}; LOCK TABLE anabranch_files");
+        query(client, &begin).await?;
+        if !self.is_loaded(client, path).await? {
+            let copied = client.batch_execute(&self.copy(path)).await;
+            copied.map_err(|error| copy_failure(&error))?;
+            let [pipe, file] = [&self.pipe, path].map(quote_text);
+            let note = format!("INSERT INTO anabranch_files (pipe, file) VALUES ({pipe}, {file})");
+            query(client, &note).await?;
         }
-        Ok(())
+        query(client, "COMMIT").await.map(drop)
     }
 
     fn copy(&self, path: &str) -> String {
@@ -86,13 +99,111 @@ impl RedshiftTable {
         } = &self.settings;
         let role = iam_role.as_deref();
         format!(
-            "COPY {} FROM {} IAM_ROLE {} REGION {} FORMAT JSON 'auto' GZIP TIMEFORMAT 'auto'",
+            "COPY {} FROM {} IAM_ROLE {} REGION {} FORMAT JSON 'auto ignorecase' GZIP DATEFORMAT 'auto' TIMEFORMAT 'auto'",
             quote_table(table),
             quote_text(&format!("s3://{}/{path}", staging.bucket)),
             role.map_or_else(|| "default".to_owned(), quote_text),
             quote_text(&staging.region),
         )
     }
+}
+
+#[async_trait]
+impl Target for RedshiftTable {
+    fn capabilities(&self) -> Capabilities {
+        CAPABILITIES
+    }
+
+    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+        let mapper = self.mapper.read().unwrap_or_else(PoisonError::into_inner);
+        self.unmapped.count(&mapper.row(record)?.unmapped);
+        Ok(())
+    }
+
+    async fn refresh(&self) -> Result<(), DeliveryError> {
+        self.update().await.map(drop)
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let path = self.staging.path("", batch.name);
+        let file: &str = path.as_ref();
+        // First, because a rejection promises that the table has nothing of this name.
+        let is_loaded = self.pool.with(QUERY_TIMEOUT, async |client| {
+            query(client, CREATE_FILES).await?;
+            self.is_loaded(client, file).await
+        });
+        if is_loaded.await? {
+            return Ok(());
+        }
+        let mapper = self.update().await?;
+        rejections(&mapper, batch.records)?;
+        let records: Vec<_> = batch.records.iter().collect();
+        self.staging
+            .put(&path, &Content::Rows(mapper), &records, batch.origin)
+            .await?;
+        let limit = LOAD_TIMEOUT + QUERY_TIMEOUT;
+        self.pool
+            .with(limit, async |client| self.load(client, file).await)
+            .await
+    }
+
+    async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
+        Ok(format!("write it to a row of {}", self.settings.table))
+    }
+
+    fn unmapped(&self) -> Option<(u64, String)> {
+        Some((self.unmapped.total(), self.unmapped.summary()?))
+    }
+}
+
+async fn read_columns(
+    pool: &PostgresPool,
+    table: &str,
+    mapping: &Mapping,
+) -> Result<Arc<Mapper>, DeliveryError> {
+    let statement = format!(
+        "SELECT attname, format_type(atttypid, atttypmod), attnotnull AND NOT atthasdef FROM pg_attribute \
+         WHERE attrelid = {}::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
+        quote_text(&quote_table(table)),
+    );
+    let rows = pool.with(QUERY_TIMEOUT, async |client| {
+        query(client, &statement).await
+    });
+    let rows = rows.await?;
+    let columns = rows.iter().map(|row| {
+        let [name, kind, is_required] = [0, 1, 2].map(|index| row.try_get(index).ok().flatten());
+        Column {
+            name: name.unwrap_or_default().to_owned(),
+            kind: match DataType::of_sql(kind.unwrap_or_default()) {
+                // Redshift counts bytes.
+                DataType::VarChar(length) => DataType::VarBytes(length),
+                kind => kind,
+            },
+            is_required: is_required == Some("t"),
+        }
+    });
+    Ok(Arc::new(Mapper::for_redshift(columns.collect(), mapping)?))
+}
+
+/// Redshift supports the simple protocol for all statements here.
+async fn query(client: &Client, statement: &str) -> Result<Vec<SimpleQueryRow>, DeliveryError> {
+    let messages = client.simple_query(statement).await;
+    let messages = messages.map_err(|error| postgres_failure(&error))?;
+    let rows = messages.into_iter().filter_map(|message| match message {
+        SimpleQueryMessage::Row(row) => Some(row),
+        _ => None,
+    });
+    Ok(rows.collect())
+}
+
+/// Redshift has no code for a row that it rejects. Its message points to the system table with the details.
+fn copy_failure(error: &Error) -> DeliveryError {
+    let message = error.as_db_error().map_or("", |reason| reason.message());
+    let tables = ["stl_load_errors", "sys_load_error_detail"];
+    if is_row_error(error) || tables.iter().any(|table| message.contains(table)) {
+        return DeliveryError::rejected(message);
+    }
+    postgres_failure(error)
 }
 
 fn quote_text(text: &str) -> String {

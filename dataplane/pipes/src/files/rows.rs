@@ -1,86 +1,125 @@
-//! Checks whether JSON objects are rows of a table with a fixed schema.
+//! Turns records into Arrow rows, for Parquet files.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use arrow_json::ReaderBuilder;
-use arrow_json::reader::Decoder;
-use arrow_schema::{ArrowError, SchemaRef};
+use anabranch_crds::pipe::Mapping;
+use arrow_array::RecordBatch;
+use arrow_schema::{ArrowError, Fields, Schema, SchemaRef};
 
-use crate::json::{NO_COLUMN, NO_OBJECT, field_names};
+use super::arrays::{arrays, columns_of, field_of};
+use crate::batch::UserRecord;
+use crate::decode::RecordError;
+use crate::mapping::{Column, Mapper, MappingError};
+use crate::targets::{DeliveryError, Rejection};
 
+/// The data of the records that are encoded together.
+const CHUNK_BYTES_MAX: usize = 1 << 20;
+const CHUNK_RECORDS_MAX: usize = 4_096;
+/// A missing value takes memory too, so wide tables get fewer rows at a time.
+const CHUNK_VALUES_MAX: usize = 1 << 17;
+
+/// The columns of a file.
 #[derive(Debug)]
-pub(super) struct RowChecker {
-    schema: SchemaRef,
-    columns: BTreeSet<String>,
-    decoder: Mutex<Decoder>,
+pub(super) struct Table {
+    pub(super) mapper: Mapper,
+    pub(super) schema: SchemaRef,
 }
 
-impl RowChecker {
-    pub(super) fn new(schema: SchemaRef) -> Result<Self, ArrowError> {
-        let columns = schema.fields().iter();
+/// Why records that were checked cannot be encoded.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum EncodeError {
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    #[error(transparent)]
+    Arrow(#[from] ArrowError),
+    #[error(transparent)]
+    Parquet(#[from] parquet::errors::ParquetError),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
+impl From<EncodeError> for DeliveryError {
+    fn from(error: EncodeError) -> Self {
+        Self::Target(format!("cannot encode a file: {error}"))
+    }
+}
+
+impl From<MappingError> for DeliveryError {
+    fn from(error: MappingError) -> Self {
+        Self::Configuration(error.to_string())
+    }
+}
+
+impl Table {
+    pub(super) fn of_columns(
+        columns: Vec<Column>,
+        mapping: &Mapping,
+    ) -> Result<Self, DeliveryError> {
+        let fields: Fields = columns.iter().map(field_of).collect();
         Ok(Self {
-            columns: columns.map(|column| column.name().clone()).collect(),
-            decoder: Mutex::new(decoder(&schema)?),
-            schema,
+            mapper: Mapper::for_files(columns, mapping)?,
+            schema: Arc::new(Schema::new(fields)),
         })
     }
 
-    pub(super) fn schema(&self) -> &SchemaRef {
-        &self.schema
-    }
-
-    /// The error says why the data of a record is not a row.
-    pub(super) fn check(&self, data: &[u8]) -> Result<(), String> {
-        let text = std::str::from_utf8(data).ok();
-        let fields = text.and_then(field_names).ok_or(NO_OBJECT)?;
-        if !fields.iter().any(|field| self.columns.contains(field)) {
-            return Err(NO_COLUMN.to_owned());
-        }
-        let mut current = self.decoder.lock().unwrap_or_else(PoisonError::into_inner);
-        let row = current.decode(data).and_then(|_| current.flush());
-        row.map(drop).map_err(|error| {
-            // What is left of the record must not become part of the next one.
-            if let Ok(new) = decoder(&self.schema) {
-                *current = new;
-            }
-            error.to_string()
+    pub(super) fn of_schema(schema: Schema, mapping: &Mapping) -> Result<Self, DeliveryError> {
+        let columns = columns_of(schema.fields());
+        let columns = columns.map_err(|error| DeliveryError::Configuration(error.to_string()))?;
+        Ok(Self {
+            mapper: Mapper::for_files(columns, mapping)?,
+            schema: Arc::new(schema),
         })
     }
-}
 
-fn decoder(schema: &SchemaRef) -> Result<Decoder, ArrowError> {
-    ReaderBuilder::new(Arc::clone(schema))
-        .with_coerce_primitive(true)
-        .with_batch_size(1)
-        .build_decoder()
-}
-
-#[cfg(test)]
-mod tests {
-    use arrow_schema::{DataType, Field, Schema};
-
-    use super::*;
-
-    #[test]
-    fn a_refused_record_does_not_change_the_next_one() {
-        let columns = vec![
-            Field::new("id", DataType::Int64, false),
-            Field::new("text", DataType::Utf8, true),
-        ];
-        let rows = RowChecker::new(Arc::new(Schema::new(columns))).expect("a schema");
-        for (data, is_row) in [
-            (r#"{"id": 1, "text": 2, "other": []}"#, true),
-            (r#"{"id": "one"}"#, false),
-            (r#"{"id": 1}"#, true),
-            (r#"{"text": "no id"}"#, false),
-            (r#"{"id": 1}"#, true),
-            (r#"{"other": 1}"#, false),
-            ("[1]", false),
-            ("{", false),
-            (r#"{"id": 1}"#, true),
-        ] {
-            assert_eq!(rows.check(data.as_bytes()).is_ok(), is_row, "{data}");
-        }
+    /// The number of columns, with the nested ones.
+    pub(super) fn width(&self) -> usize {
+        self.schema.flattened_fields().len()
     }
+
+    pub(super) fn rows<'a>(
+        &self,
+        records: impl IntoIterator<Item = &'a UserRecord>,
+    ) -> Result<RecordBatch, EncodeError> {
+        let rows = records
+            .into_iter()
+            .map(|record| self.mapper.any_row(record));
+        let rows = rows.collect::<Result<Vec<_>, _>>()?;
+        let rows: Vec<_> = rows.iter().map(|row| &row.values[..]).collect();
+        let arrays = arrays(self.schema.fields(), &rows)?;
+        Ok(RecordBatch::try_new(Arc::clone(&self.schema), arrays)?)
+    }
+}
+
+/// Fails with the records that are not rows of a table.
+pub(super) fn rejections(mapper: &Mapper, records: &[UserRecord]) -> Result<(), DeliveryError> {
+    let errors = records.iter().map(|record| mapper.row(record).err());
+    let found = errors
+        .enumerate()
+        .filter_map(|(offset, error)| Some((offset, error?.to_string())));
+    match found.collect::<Vec<_>>() {
+        found if found.is_empty() => Ok(()),
+        found => Err(DeliveryError::Record(Rejection::Found(found))),
+    }
+}
+
+/// Splits records so that encoding each part takes little time and memory. `width` is the number of columns.
+pub(super) fn chunks<'a, 'b>(
+    mut records: &'a [&'b UserRecord],
+    width: usize,
+) -> Vec<&'a [&'b UserRecord]> {
+    let count_max = (CHUNK_VALUES_MAX / width.max(1)).clamp(1, CHUNK_RECORDS_MAX);
+    let mut chunks = Vec::new();
+    while !records.is_empty() {
+        let mut bytes = 0;
+        let fitting = records.iter().take(count_max).take_while(|record| {
+            bytes += record.data.len();
+            bytes <= CHUNK_BYTES_MAX
+        });
+        let chunk;
+        (chunk, records) = records.split_at(fitting.count().max(1));
+        chunks.push(chunk);
+    }
+    chunks
 }

@@ -1,0 +1,104 @@
+use std::io::Write as _;
+
+use anabranch_fuzz::fuzz;
+use flate2::write::GzEncoder;
+
+use super::*;
+
+const ENVELOPE: &str = r#"{"messageType":"DATA_MESSAGE","logGroup":"g","logEvents":[
+    {"id":"1","timestamp":5,"message":"a\nb"}, {"id":"2","timestamp":6,"message":"{\"n\":1}"}]}"#;
+
+fn gzip(data: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(data).expect("written");
+    encoder.finish().expect("written")
+}
+
+fn decode(decoding: Decoding, data: impl AsRef<[u8]>) -> Result<Vec<String>, String> {
+    let mut documents = Vec::new();
+    Decoder(decoding).decode(data.as_ref().to_vec().into(), &mut documents)?;
+    let texts = documents
+        .iter()
+        .map(|it| String::from_utf8_lossy(it.as_ref()));
+    Ok(texts.map(String::from).collect())
+}
+
+#[test]
+fn objects_that_follow_each_other_are_documents() {
+    for (data, expected) in [
+        ("{\"a\":1}\n{\"a\":2}\n", &["{\"a\":1}", "{\"a\":2}"][..]),
+        ("{}{\n} {}", &["{}", "{\n}", "{}"]),
+        ("\u{feff}{}", &["{}"]),
+        ("\u{feff}{}\r\n\u{feff}{}", &["{}", "{}"]),
+        ("{}\n{broken\n\n{}", &["{}", "{broken", "{}"]),
+    ] {
+        assert_eq!(decode(Decoding::Json, data).expect("decoded"), expected);
+        assert_eq!(
+            decode(Decoding::Json, gzip(data.as_bytes())).expect("decoded"),
+            expected
+        );
+    }
+}
+
+#[test]
+fn other_data_stays_as_it_is() {
+    for data in [
+        "",
+        " a,b\n1,2\n",
+        "\u{feff}a,b",
+        "1 2",
+        r#"{"text":"}{"}"#,
+        "{} {} and text",
+        "{\"cut\":[\n{\"a\":1},\n{\"a\":2}",
+    ] {
+        assert_eq!(decode(Decoding::Json, data).expect("decoded"), [data]);
+    }
+    assert_eq!(decode(Decoding::None, "{}{}").expect("decoded"), ["{}{}"]);
+}
+
+#[test]
+fn all_members_of_gzip_are_read_within_a_bound() {
+    let members = [gzip(b"{}"), gzip(b"{}")].concat();
+    assert_eq!(decode(Decoding::Json, &members).expect("decoded").len(), 2);
+    let cut = decode(Decoding::Json, &members[..members.len() - 3]);
+    assert!(cut.expect_err("cut").contains("cannot be decompressed"));
+    let large = gzip(&vec![b' '; 1 << 20]).repeat(DECODED_MIB_MAX + 1);
+    assert!(
+        decode(Decoding::Json, large)
+            .expect_err("large")
+            .contains("32 MiB")
+    );
+    let many = "{}".repeat(DOCUMENTS_MAX + 1);
+    assert!(
+        decode(Decoding::Json, many)
+            .expect_err("many")
+            .contains("documents")
+    );
+}
+
+#[test]
+fn each_log_event_is_a_document() {
+    let data = gzip(ENVELOPE.as_bytes());
+    let events = decode(Decoding::CloudWatchLogs, &data).expect("decoded");
+    let first =
+        r#"{"messageType":"DATA_MESSAGE","logGroup":"g","id":"1","timestamp":5,"message":"a\nb"}"#;
+    assert_eq!((events.len(), events[0].as_str()), (2, first));
+    let messages = decode(Decoding::CloudWatchLogsMessages, &data);
+    assert_eq!(messages.expect("decoded"), ["a\nb", "{\"n\":1}"]);
+    let control = ENVELOPE.replace("DATA_", "CONTROL_");
+    assert_eq!(decode(Decoding::CloudWatchLogs, control), Ok(Vec::new()));
+    assert!(decode(Decoding::CloudWatchLogs, "{}").is_err());
+}
+
+#[test]
+fn fuzz_decoded_records() {
+    let words = ["{", "}", "\n", "\u{feff}", "\"message\"", "[]"];
+    fuzz([ENVELOPE, "{\"a\":1}\n{}{\"b\":[{}]}"], &words, |input| {
+        [
+            Decoding::Json,
+            Decoding::CloudWatchLogs,
+            Decoding::CloudWatchLogsMessages,
+        ]
+        .map(|it| decode(it, input))
+    });
+}

@@ -1,0 +1,49 @@
+//! Why a record cannot be delivered, whatever the state of the target.
+
+use crate::json::JsonError;
+
+/// Each reason concerns one document, and no retry changes it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RecordError {
+    #[error("the record is not a JSON object: {0}")]
+    NotJson(JsonError),
+    #[error("the record is not a JSON object")]
+    NotObject,
+    #[error("the record starts like gzip, but cannot be decompressed: {0}")]
+    Gzip(String),
+    #[error("the decoded record is larger than {0} MiB")]
+    TooLarge(usize),
+    #[error("the record has more than {0} documents")]
+    TooManyDocuments(usize),
+    #[error("the record is not from CloudWatch Logs: it needs messageType and logEvents")]
+    NotCloudWatchLogs,
+    #[error(
+        "the record is binary data with a line feed, so it cannot be a line: use the format Raw"
+    )]
+    NotLine,
+    #[error(
+        "the table has no column for any field of the record: add columns with the names of its fields"
+    )]
+    NoColumn,
+    #[error("the record has no field, and the files have no column yet")]
+    NoField,
+    #[error("the column {column} needs a value")]
+    Required { column: String },
+    #[error("{value} does not fit the column {column}: expected {expected}")]
+    Misfit {
+        column: String,
+        value: String,
+        expected: String,
+    },
+    #[error("the files would have more than {0} columns: set columns")]
+    TooManyColumns(usize),
+    #[error("the value of {field} is too long for the name of a folder")]
+    LongPartition { field: String },
+}
+
+/// A target gives the engine its reason as text.
+impl From<RecordError> for String {
+    fn from(error: RecordError) -> Self {
+        error.to_string()
+    }
+}

@@ -1,0 +1,147 @@
+use anabranch_crds::pipe::{Mapping, S3Target};
+use anabranch_fuzz::fuzz;
+use serde_json::json;
+
+use super::encoding::line;
+use super::inference::{Inference, InferredColumns};
+use super::partition::Partitioner;
+use super::rows::Table;
+use crate::batch::UserRecord;
+use crate::mapping::AddedFields;
+
+fn folder(mut settings: serde_json::Value, data: &str) -> Result<String, String> {
+    settings["bucket"] = json!("files");
+    let settings: S3Target = serde_json::from_value(settings).expect("valid");
+    let partitioner = Partitioner::new(&settings, &Mapping::new(), 900);
+    Ok(partitioner.folder(&partitioner.partition(&UserRecord::of(data))?))
+}
+
+fn admit(inference: &mut Inference, data: impl AsRef<[u8]>) -> Result<(), String> {
+    let record = UserRecord::of(data);
+    Ok(inference.admit(&record.object()?.fields().collect::<Vec<_>>())?)
+}
+
+#[test]
+fn a_line_has_all_bytes_of_its_record() {
+    let added = AddedFields::new(&Mapping::new());
+    let cases: [(&[u8], Option<&[u8]>); 7] = [
+        (b"{\"a\": 1}\n", Some(b"{\"a\": 1}")),
+        (b"{\n  \"b\": 2.50\n}", Some(b"{\"b\":2.50}")),
+        (b" two\nlines\r\n", Some(b" two\nlines\r")),
+        (b"caf\xe9\n", Some(b"caf\xe9")),
+        (b"\x08\x01 ", Some(b"\x08\x01 ")),
+        (b"\n\x03abc", None),
+        (b"\x08\n", None),
+    ];
+    for (data, expected) in cases {
+        let record = UserRecord::of(data);
+        assert_eq!(line(&added, &record).ok().as_deref(), expected, "{data:?}");
+    }
+}
+
+#[test]
+fn folders_follow_the_fields_and_the_time() {
+    let data = r#"{"user": {"Country": "de"}, "path": "a/b=ü", "size": 3, "at": 1518033528123}"#;
+    for (settings, expected) in [
+        (json!({}), "year=2026/month=01/day=02/hour=00/"),
+        (
+            json!({ "partitionBy": ["user.country", "size"] }),
+            "user.country=de/size=3/",
+        ),
+        (json!({ "partitionBy": ["path"] }), "path=a%2Fb%3Dü/"),
+        (
+            json!({ "partitionBy": ["other"] }),
+            "other=__HIVE_DEFAULT_PARTITION__/",
+        ),
+        (
+            json!({ "partitionBy": ["size"], "partitionByTime": { "field": "at", "period": "Day" } }),
+            "size=3/year=2018/month=02/day=07/",
+        ),
+        (
+            json!({ "partitionByTime": { "field": "other", "period": "Year" } }),
+            "year=__HIVE_DEFAULT_PARTITION__/",
+        ),
+    ] {
+        assert_eq!(folder(settings, data).as_deref(), Ok(expected));
+    }
+    let long = json!({ "a": "/".repeat(90) }).to_string();
+    assert!(folder(json!({ "partitionBy": ["a"] }), &long).is_err());
+    assert!(folder(json!({ "partitionByTime": { "field": "path" } }), data).is_err());
+}
+
+/// Later releases read this entry of the pipe's state.
+#[test]
+fn inferred_columns_keep_their_stored_form() {
+    let mut inference = Inference::default();
+    for data in [
+        r#"{"id":1,"price":10,"big":1,"mixed":"a","empty":{},"none":null,"items":[null,{"ok":true}],"exact":1}"#,
+        r#"{"price":10.49,"big":18446744073709551615,"mixed":{"a":1},"exact":12345678901234567.89}"#,
+    ] {
+        admit(&mut inference, data).expect("admitted");
+    }
+    let golden = r#"{"columns":[["id","bigint"],["price","double"],["big","decimal"],["mixed","string"],["empty","string"],["items",{"list":{"struct":[["ok","boolean"]]}}],["exact","string"]]}"#;
+    let stored: InferredColumns = serde_json::from_str(golden).expect("readable");
+    assert_eq!(inference.fix(true), stored);
+    assert_eq!(json!(stored).to_string(), golden);
+}
+
+#[test]
+fn a_type_stays_once_a_file_has_it() {
+    let mut first = Inference::default();
+    admit(&mut first, r#"{"n":1,"s":{"a":1}}"#).expect("admitted");
+    let stored = first.fix(true);
+    for mut inference in [first, Inference::new(&stored)] {
+        for data in [
+            r#"{"new":1,"n":1.5}"#,
+            r#"{"n":"1"}"#,
+            r#"{"s":[]}"#,
+            r#"{"new":"\ud83d"}"#,
+        ] {
+            assert!(admit(&mut inference, data).is_err(), "{data}");
+        }
+        assert_eq!(inference.fix(true), stored);
+        admit(&mut inference, r#"{"n":2.0,"s":{"b":"new"}}"#).expect("admitted");
+        assert_ne!(inference.fix(true), stored);
+    }
+}
+
+#[test]
+fn the_columns_have_a_bound() {
+    let mut inference = Inference::default();
+    let results = (0..1_001).map(|n| admit(&mut inference, format!("{{\"k{n}\":1}}")));
+    assert_eq!(results.filter(Result::is_ok).count(), 1_000);
+}
+
+#[test]
+fn fuzz_admitted_records_fit_their_file() {
+    let seeds = [
+        "{\"a\":1,\"b\":{\"c\":[1.5]}}\n{\"a\":2.5,\"d\":[[]]}\n{\"b\":{\"e\":null},\"A\":\"x\"}",
+        "{\"a\":null}\n{\"a\":[{}]}\n{\"a\":[{\"b\":true}],\"c\":99999999999999999999}",
+    ];
+    fuzz(
+        seeds,
+        &["{}", "[]", "null", "\"a\":", "1e400", "\\ud83d"],
+        |input| {
+            let mut inference = Inference::default();
+            let lines: Vec<_> = input.split(|byte| *byte == b'\n').collect();
+            for file in lines.chunks(2) {
+                let admitted = file
+                    .iter()
+                    .filter(|data| admit(&mut inference, data).is_ok());
+                let records: Vec<_> = admitted.map(UserRecord::of).collect();
+                let columns = inference.fix(true).columns;
+                let columns: Vec<_> = columns
+                    .iter()
+                    .map(|(name, kind)| kind.column(name))
+                    .collect();
+                if !columns.is_empty() {
+                    let table = Table::of_columns(columns, &Mapping::new()).expect("valid");
+                    assert_eq!(
+                        table.rows(&records).expect("encoded").num_rows(),
+                        records.len()
+                    );
+                }
+            }
+        },
+    );
+}

@@ -1,0 +1,217 @@
+//! The types of columns, and their names in manifests and in SQL.
+
+use std::collections::HashMap;
+use std::fmt;
+
+/// The digits that 128 bits hold.
+const PRECISION_MAX: u8 = 38;
+/// Lists, maps and structs within each other, in a manifest.
+const DEPTH_MAX: usize = 16;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum DataType {
+    Boolean,
+    SmallInt,
+    Int,
+    BigInt,
+    Float,
+    Double,
+    Decimal {
+        precision: u8,
+        scale: u8,
+    },
+    Text,
+    /// Text of at most this many characters.
+    VarChar(usize),
+    /// Text of at most this many bytes.
+    VarBytes(usize),
+    Binary,
+    /// This many bytes. A UUID has 16.
+    Fixed(usize),
+    Date,
+    Time,
+    Timestamp,
+    /// In 64 bits, so between the years 1677 and 2262.
+    TimestampNanos,
+    /// Any value as it is. Also a type that only the database knows.
+    Json,
+    List(Box<Column>),
+    /// The key and the value.
+    Map(Box<[Column; 2]>),
+    Struct(Columns),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Column {
+    pub(crate) name: String,
+    pub(crate) kind: DataType,
+    /// Whether a document without a value for it is rejected.
+    pub(crate) is_required: bool,
+}
+
+/// The columns of a table or a struct.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Columns {
+    list: Vec<Column>,
+    by_name: HashMap<String, usize>,
+    by_lowercase_name: HashMap<String, usize>,
+}
+
+impl Column {
+    pub(crate) fn optional(name: &str, kind: DataType) -> Self {
+        Self {
+            name: name.to_owned(),
+            kind,
+            is_required: false,
+        }
+    }
+}
+
+impl Columns {
+    pub(crate) fn new(list: Vec<Column>) -> Self {
+        let names = || list.iter().map(|it| &it.name).enumerate().rev();
+        Self {
+            by_name: names().map(|(at, name)| (name.clone(), at)).collect(),
+            by_lowercase_name: names().map(|(at, it)| (it.to_lowercase(), at)).collect(),
+            list,
+        }
+    }
+
+    pub(crate) fn list(&self) -> &[Column] {
+        &self.list
+    }
+
+    /// The column with exactly this name. Fields tend to come in the order of the columns, so `guess` is tried first.
+    pub(super) fn exact(&self, name: &str, guess: usize) -> Option<usize> {
+        let is_guessed = self.list.get(guess).is_some_and(|it| it.name == name);
+        let found = is_guessed.then_some(guess);
+        found.or_else(|| self.by_name.get(name).copied())
+    }
+
+    pub(crate) fn ignoring_case(&self, name: &str) -> Option<usize> {
+        self.by_lowercase_name.get(&name.to_lowercase()).copied()
+    }
+}
+
+impl DataType {
+    /// A type of a manifest, such as `list<struct<sku:string,price:decimal(10,2)>>`.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        Self::parse_nested(text, DEPTH_MAX)
+    }
+
+    fn parse_nested(text: &str, depth_left: usize) -> Option<Self> {
+        let text = text.trim();
+        let Some((name, inner)) = text.strip_suffix('>').and_then(|it| it.split_once('<')) else {
+            return Some(match text {
+                "boolean" => Self::Boolean,
+                "int" => Self::Int,
+                "bigint" => Self::BigInt,
+                "float" => Self::Float,
+                "double" => Self::Double,
+                "string" => Self::Text,
+                "binary" => Self::Binary,
+                "date" => Self::Date,
+                "timestamp" => Self::Timestamp,
+                _ => decimal(arguments(text, "decimal")?)?,
+            });
+        };
+        let column = |name: &str, kind: &str| {
+            let kind = Self::parse_nested(kind, depth_left.checked_sub(1)?)?;
+            Some(Column::optional(name.trim(), kind))
+        };
+        match (name, &split_arguments(inner)[..]) {
+            ("list" | "array", [element]) => Some(Self::List(column("element", element)?.into())),
+            ("map", [key, value]) => {
+                let mut key = column("key", key)?;
+                key.is_required = true;
+                Some(Self::Map([key, column("value", value)?].into()))
+            }
+            ("struct", fields) => {
+                let fields = fields.iter().map(|field| {
+                    let (name, kind) = field.split_once(':')?;
+                    column(name, kind).filter(|column| !column.name.is_empty())
+                });
+                let columns = Columns::new(fields.collect::<Option<_>>()?);
+                (columns.by_name.len() == columns.list.len()).then_some(Self::Struct(columns))
+            }
+            _ => None,
+        }
+    }
+
+    /// A type as `format_type` of PostgreSQL and Redshift prints it.
+    pub(crate) fn of_sql(text: &str) -> Self {
+        let length = || {
+            let length = arguments(text, "character varying");
+            length.or(arguments(text, "character"))?.parse().ok()
+        };
+        match text {
+            "boolean" => Self::Boolean,
+            "smallint" => Self::SmallInt,
+            "integer" => Self::Int,
+            "bigint" => Self::BigInt,
+            "real" => Self::Float,
+            "double precision" => Self::Double,
+            "text" | "character varying" => Self::Text,
+            "bytea" => Self::Binary,
+            "date" => Self::Date,
+            _ if text.starts_with("timestamp") && text.ends_with(" time zone") => Self::Timestamp,
+            _ => (arguments(text, "numeric").and_then(decimal))
+                .or_else(|| length().map(Self::VarChar))
+                .unwrap_or(Self::Json),
+        }
+    }
+}
+
+/// What is in the brackets of `name(…)`.
+fn arguments<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let rest = text.strip_prefix(name)?;
+    rest.strip_prefix('(')?.strip_suffix(')')
+}
+
+fn decimal(arguments: &str) -> Option<DataType> {
+    let (precision, scale) = arguments.split_once(',').unwrap_or((arguments, "0"));
+    let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+    let is_valid = (1..=PRECISION_MAX).contains(&precision) && scale <= precision;
+    is_valid.then_some(DataType::Decimal { precision, scale })
+}
+
+/// Splits at the commas outside of brackets.
+fn split_arguments(text: &str) -> Vec<&str> {
+    let mut depth = 0_i32;
+    let is_separator = |letter| {
+        depth += i32::from(matches!(letter, '<' | '(')) - i32::from(matches!(letter, '>' | ')'));
+        letter == ',' && depth == 0
+    };
+    text.split(is_separator).collect()
+}
+
+/// The values of the type, for the reason of a rejection.
+impl fmt::Display for DataType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Boolean => "true or false",
+            Self::SmallInt => "an integer of 16 bits",
+            Self::Int => "an integer of 32 bits",
+            Self::BigInt => "an integer of 64 bits",
+            Self::Float => "a number that a float holds without losing digits",
+            Self::Double => "a number that a double holds without losing digits",
+            Self::Decimal { precision, scale } => {
+                let whole = precision.saturating_sub(*scale);
+                return write!(f, "at most {whole} digits before the point and {scale} after it");
+            }
+            Self::Text | Self::Json => "valid Unicode",
+            Self::VarChar(length) => return write!(f, "text of at most {length} characters"),
+            Self::VarBytes(length) => return write!(f, "text of at most {length} bytes"),
+            Self::Binary => "Base64 or hexadecimal text (set encoding for text that can be both)",
+            Self::Fixed(16) => "a UUID, or 16 bytes as Base64 or hexadecimal text",
+            Self::Fixed(length) => return write!(f, "{length} bytes as Base64 or hexadecimal text"),
+            Self::Date => "a date without a time of day, such as 2026-01-31",
+            Self::Time => "a time of day, such as 12:00:00",
+            Self::Timestamp | Self::TimestampNanos => {
+                "a time such as 2026-01-31T12:00:00Z, or an epoch number (set epochUnit for times before 1980)"
+            }
+            Self::List(_) => "a list",
+            Self::Map(_) | Self::Struct(_) => "an object",
+        })
+    }
+}

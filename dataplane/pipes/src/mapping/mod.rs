@@ -1,0 +1,26 @@
+//! Turns a document into the typed values of a table's columns. Pure, and the same for all targets.
+//!
+//! **Invariant:** a value arrives unchanged, or its document is rejected with the reason. The one exception is the part of a
+//! time that is finer than its column.
+
+mod added_fields;
+mod convert;
+mod data_type;
+mod mapper;
+#[cfg(test)]
+mod mapping_test;
+mod path;
+mod source;
+mod time;
+mod unmapped;
+mod value;
+
+pub(crate) use added_fields::AddedFields;
+pub(crate) use convert::misfit;
+pub(crate) use data_type::{Column, Columns, DataType};
+pub(crate) use mapper::{Mapper, MappingError};
+pub(crate) use path::FieldPath;
+pub(crate) use source::{Found, Source};
+pub(crate) use time::{EPOCH, event_time};
+pub(crate) use unmapped::UnmappedFields;
+pub(crate) use value::Value;

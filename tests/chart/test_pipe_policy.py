@@ -94,6 +94,14 @@ def uses(name: str) -> dict[str, dict]:
         "iceberg": {"iceberg": {"catalog": URL, "table": "web.clicks", "credentials": name}},
         "redshift": {"redshift": {**database, "password": key, "staging": {"bucket": "bucket"}}},
         "staging": {"redshift": {**database, "staging": bucket}},
+        "CA": {"postgresql": {**database, "tls": {"ca": key}}},
+        "client certificate": {"http": {"url": URL, "tls": {"clientCertificate": name}}},
+        "CA of staging": {"redshift": {**database, "staging": {"bucket": "bucket", "tls": {"ca": key}}}},
+        "header": {"webhook": {"url": URL, "headers": [{"name": "A", "value": "a"}, {"name": "B", "valueFrom": key}]}},
+        "URL of a webhook": {"webhook": {"urlFrom": key}},
+        "sns": {"sns": {"topicArn": "arn:aws:sns:eu-central-1:1:alerts", "credentials": name}},
+        "API key": {"opensearch": {"url": URL, "index": "index", "apiKey": key}},
+        "signature": {"opensearch": {"url": URL, "index": "index", "aws": {"region": "region", "credentials": name}}},
     }
     functions = {
         "env": {"env": [{"name": "A", "value": "a"}, {"name": "B", "valueFrom": {"secretKeyRef": key}}]},
@@ -108,6 +116,8 @@ def uses(name: str) -> dict[str, dict]:
     return {
         "source": {"stream": name},
         "dead letters": {"onFailure": {"stream": name}},
+        "dead letters in S3": {"onFailure": {"s3": bucket}},
+        "certificate for dead letters": {"onFailure": {"s3": {"bucket": "bucket", "tls": {"clientCertificate": name}}}},
         **{what: {"to": to} for what, to in targets.items()},
         **{f"function: {what}": {"to": {"function": {"image": "image", **it}}} for what, it in functions.items()},
         **{f"transform: {what}": {"transform": {"image": "image", **it}} for what, it in functions.items()},

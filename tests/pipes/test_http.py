@@ -6,7 +6,9 @@ import base64
 import gzip
 import json
 import threading
+import urllib.request
 from collections.abc import Iterator
+from datetime import datetime, timedelta
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pipes.programs import Alertmanager
@@ -95,6 +97,16 @@ def test_records_become_alerts(kinesis, make_stream, start_pipe, alertmanager):
     put(kinesis, stream, json.dumps({"labels": {"alertname": "TooHot", "device": "7"}}))
     start_pipe(pipe(stream, f"{{alertmanager: {{url: '{alertmanager.url}'}}}}"))
     eventually(lambda: alertmanager.alerts() == [{"alertname": "TooHot", "device": "7"}], what="the alert")
+
+
+def test_an_alert_without_an_end_fires_for_resolve_after(kinesis, make_stream, start_pipe, alertmanager):
+    stream = make_stream()
+    put(kinesis, stream, json.dumps({"labels": {"alertname": "TooHot"}}))
+    start_pipe(pipe(stream, f"{{alertmanager: {{url: '{alertmanager.url}', resolveAfter: 4h}}}}"))
+    eventually(alertmanager.alerts, what="the alert")
+    with urllib.request.urlopen(f"{alertmanager.url}/api/v2/alerts") as response:
+        (alert,) = json.load(response)
+    assert datetime.fromisoformat(alert["endsAt"]) - datetime.fromisoformat(alert["startsAt"]) == timedelta(hours=4)
 
 
 def test_records_are_copied_to_another_stream_with_their_keys(kinesis, make_stream, start_pipe, server):

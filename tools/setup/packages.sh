@@ -22,7 +22,7 @@ case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|di
   # faketime: the tests that move the clock. openssl: the certificate of the TLS tests.
   test) packages=(python3-venv faketime openssl procps) ;;
   lints) packages=(shellcheck) ;;
-  pipes) packages=(postgresql prometheus-alertmanager) ;;
+  pipes) packages=(openssl pgbouncer postgresql prometheus-alertmanager) ;;
   java)
     packages=(openssl)
     command -v mvn >/dev/null && command -v javac >/dev/null || packages+=(default-jdk-headless maven)

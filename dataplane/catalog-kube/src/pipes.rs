@@ -84,9 +84,7 @@ impl Pipes {
 
     async fn read_secrets(&self, pipes: &[PipeObject]) -> Result<Secrets, kube::Error> {
         let desired = pipes.iter().filter_map(|pipe| pipe.desired.as_ref().ok());
-        let names: BTreeSet<&str> = desired
-            .flat_map(|pipe| pipe.target.secret_names())
-            .collect();
+        let names: BTreeSet<&str> = desired.flat_map(DesiredPipe::secret_names).collect();
         let mut secrets = Secrets::new();
         for name in names {
             if let Some(secret) = self.secrets.get_opt(name).await? {

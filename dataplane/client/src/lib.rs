@@ -98,4 +98,4 @@ pub use stream_reader::{
 };
 pub use streams::{STATUS_POLL_INTERVAL, list_shards, stream_summary, wait_until_active};
 pub use subscription::{Subscription, SubscriptionEnd};
-pub use trust::tls_config;
+pub use trust::{server_verifier, tls_config};

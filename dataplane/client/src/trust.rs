@@ -33,23 +33,29 @@ pub fn tls_config(bundle: Option<&Path>) -> Result<Arc<ClientConfig>, String> {
     let pem = read_pem(&path).map_err(|error| in_file(&error))?;
     let trusted: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     let trusted = trusted.map_err(|error| in_file(&error))?;
-    let mut roots = RootCertStore::empty();
-    // A system bundle may contain outdated certificates that rustls refuses. The others are enough.
-    roots.add_parsable_certificates(trusted.iter().cloned());
-    if roots.is_empty() {
-        return Err(in_file(&"no certificate in this file"));
-    }
+    let verifier = server_verifier(trusted);
+    let verifier = verifier.ok_or_else(|| in_file(&"no certificate in this file"))?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let chains =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
-    let chains = chains.build().map_err(|error| in_file(&error))?;
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| in_file(&error))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Verifier { chains, trusted }))
+        .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
     Ok(Arc::new(config))
+}
+
+/// Checks the chain and the name of a server against these authorities. `None` if none of them is valid.
+pub fn server_verifier(
+    trusted: Vec<CertificateDer<'static>>,
+) -> Option<Arc<dyn ServerCertVerifier>> {
+    let mut roots = RootCertStore::empty();
+    // A system bundle may contain outdated certificates that rustls refuses. The others are enough.
+    roots.add_parsable_certificates(trusted.iter().cloned());
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
+    let chains = chains.build().ok()?;
+    Some(Arc::new(Verifier { chains, trusted }))
 }
 
 /// The verifier of rustls, with one exception that OpenSSL makes too: a server may present a trusted certificate that is marked

@@ -3,6 +3,9 @@
 use anabranch_crds::desired_pipe::Target;
 use anabranch_crds::{DesiredPipe, Secrets};
 
+use crate::connection::Connector;
+use crate::environment::Environment;
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConfiguredPipe {
     pub pipe: DesiredPipe,
@@ -11,7 +14,7 @@ pub struct ConfiguredPipe {
 
 impl ConfiguredPipe {
     pub fn new(pipe: DesiredPipe, all: &Secrets) -> Self {
-        let used = pipe.target.secret_names().into_iter();
+        let used = pipe.secret_names().into_iter();
         let secrets = used.filter_map(|name| Some((name.to_owned(), all.get(name)?.clone())));
         Self {
             secrets: secrets.collect(),
@@ -19,11 +22,17 @@ impl ConfiguredPipe {
         }
     }
 
+    pub(crate) fn connector<'a>(&'a self, environment: &'a Environment) -> Connector<'a> {
+        Connector::new(&self.secrets, &environment.connections)
+    }
+
     /// The member of `to` in the manifest.
     pub(crate) fn target_name(&self) -> &'static str {
         match self.pipe.target {
             Target::Function(_) => "function",
             Target::Http(_) => "http",
+            Target::Webhook(_) => "webhook",
+            Target::Sns(_) => "sns",
             Target::Alertmanager(_) => "alertmanager",
             Target::Stream(_) => "stream",
             Target::S3(_) => "s3",
@@ -33,16 +42,4 @@ impl ConfiguredPipe {
             Target::Redshift(_) => "redshift",
         }
     }
-}
-
-/// The value of a Secret's entry. The error says what to do.
-pub(crate) fn secret_entry<'a>(
-    secrets: &'a Secrets,
-    name: &str,
-    key: &str,
-) -> Result<&'a str, String> {
-    let secret = secrets.get(name);
-    let secret = secret.ok_or_else(|| format!("the Secret {name} does not exist: create it"))?;
-    let value = secret.get(key).map(String::as_str);
-    value.ok_or_else(|| format!("the Secret {name} has no entry {key}: add it"))
 }

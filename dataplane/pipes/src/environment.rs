@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use anabranch_client::Kinesis;
 
+use crate::connection::Connections;
+
 /// What all pipes of a worker share.
 pub struct Environment {
     /// The server with the streams and the state of the pipes.
     pub kinesis: Arc<Kinesis>,
+    /// For the calls of functions.
     pub http: reqwest::Client,
+    pub connections: Connections,
     /// The address of a pipe's function, without a path.
     pub function_url: Box<dyn Fn(&str) -> String + Send + Sync>,
 }
@@ -19,10 +23,11 @@ impl std::fmt::Debug for Environment {
     }
 }
 
-/// The HTTP client of all targets.
+/// The HTTP client for functions.
 pub fn http_client() -> anyhow::Result<reqwest::Client> {
     // Fails if another component has installed it already, which is fine.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = reqwest::Client::builder().connect_timeout(std::time::Duration::from_secs(5));
+    let client = client.redirect(reqwest::redirect::Policy::none());
     Ok(client.user_agent("anabranch").build()?)
 }

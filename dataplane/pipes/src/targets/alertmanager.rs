@@ -2,65 +2,102 @@
 //!
 //! Source: <https://prometheus.io/docs/alerting/latest/alerts_api/>
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::pipe;
+use async_trait::async_trait;
+use jiff::Timestamp;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
-use super::{DeliveryError, exchange};
-use crate::batch::{Batch, unpack};
-use crate::environment::Environment;
-use crate::retry::Refused;
+use super::{Capabilities, DeliveryError, Target};
+use crate::batch::{Batch, UserRecord};
+use crate::connection::{Connector, HttpEndpoint};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+const RECORDS_MAX: usize = 10_000;
+const NO_ALERT: &str =
+    r#"an alert must be a JSON object with labels, such as {"labels": {"alertname": "TooHot"}}"#;
 
 #[derive(Debug)]
 pub(crate) struct AlertmanagerTarget {
-    environment: Arc<Environment>,
-    url: String,
+    endpoint: HttpEndpoint,
+    /// How long an alert without an end fires.
+    firing_time: Option<Duration>,
 }
 
 impl AlertmanagerTarget {
     pub(crate) fn new(
-        alertmanager: &pipe::AlertmanagerTarget,
-        environment: &Arc<Environment>,
-    ) -> Self {
-        let base = alertmanager.url.trim_end_matches('/');
-        Self {
-            environment: Arc::clone(environment),
-            url: format!("{base}/api/v2/alerts"),
-        }
+        settings: &pipe::AlertmanagerTarget,
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
+        let url = format!("{}/api/v2/alerts", settings.url.trim_end_matches('/'));
+        Ok(Self {
+            endpoint: connector.endpoint(&url, &settings.headers, settings.tls.as_ref())?,
+            firing_time: settings.firing_time(),
+        })
     }
 
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let request = self.environment.http.post(&self.url);
-        let request = request
-            .header("content-type", "application/json")
-            .body(alerts(batch)?.to_string());
-        exchange(request, TIMEOUT).await.map(drop)
-    }
-
-    pub(crate) fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        Ok(format!("POST {} {}", self.url, alerts(batch)?))
+    fn alerts(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        let now = Timestamp::now();
+        let alerts = batch.records.iter().enumerate().map(|(offset, record)| {
+            let mut alert = alert(record).map_err(|reason| DeliveryError::found(offset, reason))?;
+            if let Some(time) = self.firing_time {
+                set_end(&mut alert, now, time);
+            }
+            Ok(alert)
+        });
+        Ok(Value::Array(alerts.collect::<Result<_, DeliveryError>>()?).to_string())
     }
 }
 
-fn alerts(batch: &Batch<'_>) -> Result<Value, DeliveryError> {
-    let mut alerts = Vec::with_capacity(batch.records.len());
-    let records = batch.records.iter().enumerate();
-    let unpacked = records.flat_map(|(offset, it)| unpack(&it.data).map(move |it| (offset, it)));
-    for (offset, data) in unpacked {
-        let alert: Value = serde_json::from_slice(data.as_ref()).unwrap_or_default();
-        if !alert["labels"].is_object() {
-            return Err(DeliveryError::Refused {
-                refused: Refused::Found(offset),
-                message: "an alert must be a JSON object with labels, such as \
-                              {\"labels\": {\"alertname\": \"TooHot\"}}"
-                    .to_owned(),
-            });
+#[async_trait]
+impl Target for AlertmanagerTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            records_max: RECORDS_MAX,
+            ..Capabilities::DEFAULT
         }
-        alerts.push(alert);
     }
-    Ok(Value::from(alerts))
+
+    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+        alert(record).map(drop)
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let headers =
+            HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        let response = self
+            .endpoint
+            .post(headers, self.alerts(batch)?.into(), TIMEOUT);
+        response.await?.success().map(drop)
+    }
+
+    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        Ok(format!(
+            "POST {} {}",
+            self.endpoint.name(),
+            self.alerts(batch)?
+        ))
+    }
+}
+
+fn alert(record: &UserRecord) -> Result<Value, String> {
+    let alert = serde_json::from_slice::<Value>(record.data.as_ref()).ok();
+    let alert = alert.filter(|alert| alert["labels"].is_object());
+    alert.ok_or_else(|| NO_ALERT.to_owned())
+}
+
+fn set_end(alert: &mut Value, now: Timestamp, firing_time: Duration) {
+    if !alert["endsAt"].is_null() {
+        return;
+    }
+    // Alertmanager lets an alert that has only an end start at that end.
+    if alert["startsAt"].is_null() {
+        alert["startsAt"] = now.to_string().into();
+    }
+    let start = alert["startsAt"].as_str().and_then(|it| it.parse().ok());
+    if let Ok(end) = now.max(start.unwrap_or(now)).checked_add(firing_time) {
+        alert["endsAt"] = end.to_string().into();
+    }
 }

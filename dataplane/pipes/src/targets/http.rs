@@ -4,118 +4,153 @@
 //! Source: <https://docs.aws.amazon.com/firehose/latest/dev/httpdeliveryrequestresponse.html>
 
 use std::io::Write as _;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::timestamp;
-use anabranch_crds::{Secrets, pipe};
+use anabranch_crds::pipe;
+use async_trait::async_trait;
 use base64_simd::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use serde::Serialize;
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
+use serde_json::Value;
 
-use super::{DeliveryError, exchange};
-use crate::batch::{Batch, unpack};
-use crate::configured::secret_entry;
-use crate::environment::Environment;
+use super::request_id::request_id;
+use super::{Capabilities, Confirmation, DeliveryError, Target};
+use crate::batch::Batch;
+use crate::connection::{Connector, HttpEndpoint, HttpResponse, sensitive_header};
 
 /// How long an endpoint may take, as in Firehose.
 const TIMEOUT: Duration = Duration::from_mins(3);
+/// In one request, as in Firehose.
+const RECORDS_MAX: usize = 10_000;
 
 #[derive(Debug)]
-pub(crate) struct HttpTarget {
-    environment: Arc<Environment>,
-    url: String,
-    access_key: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct FirehoseRequest {
-    request_id: String,
-    /// Milliseconds since 1970.
-    timestamp: i64,
-    records: Vec<FirehoseRecord>,
-}
-
-#[derive(Serialize)]
-struct FirehoseRecord {
-    data: String,
-}
+pub(crate) struct HttpTarget(HttpEndpoint);
 
 impl HttpTarget {
     pub(crate) fn new(
         http: &pipe::HttpTarget,
-        secrets: &Secrets,
-        environment: &Arc<Environment>,
-    ) -> Result<Self, String> {
-        let access_key = http.access_key.as_ref();
-        Ok(Self {
-            url: http.url.clone(),
-            access_key: access_key
-                .map(|key| secret_entry(secrets, &key.name, &key.key))
-                .transpose()?
-                .map(str::to_owned),
-            environment: Arc::clone(environment),
-        })
-    }
-
-    pub(crate) fn url(&self) -> &str {
-        &self.url
-    }
-
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let request_id = request_id(batch);
-        let records = batch.records.iter().flat_map(|record| unpack(&record.data));
-        let records = records.map(|data| FirehoseRecord {
-            data: STANDARD.encode_to_string(&data),
-        });
-        let request = FirehoseRequest {
-            request_id: request_id.clone(),
-            timestamp: timestamp(SystemTime::now()).as_millis(),
-            records: records.collect(),
-        };
-        let body = serde_json::to_vec(&request).expect("text and numbers");
-        let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
-        let body = compressed
-            .write_all(&body)
-            .and_then(|()| compressed.finish());
-        let body = body.expect("a vector takes everything");
-        let source = &batch.source;
-        let delivery = source.stream_arn.replacen("kinesis", "firehose", 1);
-        let delivery = delivery.split(":stream/").next().unwrap_or_default();
-        let mut request = (self.environment.http.post(&self.url))
-            .header("content-type", "application/json")
-            .header("content-encoding", "gzip")
-            .header("x-amz-firehose-protocol-version", "1.0")
-            .header("x-amz-firehose-request-id", &request_id)
-            .header(
-                "x-amz-firehose-source-arn",
-                format!("{delivery}:deliverystream/{}", source.pipe),
-            );
-        if let Some(key) = &self.access_key {
-            request = request.header("x-amz-firehose-access-key", key);
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
+        let mut endpoint = connector.endpoint(&http.url, &http.headers, http.tls.as_ref())?;
+        if let Some(key) = &http.access_key {
+            let key = sensitive_header("accessKey", connector.secret(key)?)?;
+            endpoint = endpoint.with_header("x-amz-firehose-access-key", key);
         }
-        exchange(request.body(body), TIMEOUT).await.map(drop)
+        Ok(Self(endpoint))
     }
 }
 
-/// The same for each attempt, so that the endpoint can recognise a repeated request.
-fn request_id(batch: &Batch<'_>) -> String {
-    let [first, last] = [batch.first_sequence_number(), batch.last_sequence_number()];
-    let hash = |salt: u8| {
-        let text = format!("{salt}/{}/{first}/{last}", batch.source.pipe);
-        crc32fast::hash(text.as_bytes())
-    };
-    let bits = (0..4).fold(0_u128, |bits, salt| bits << 32 | u128::from(hash(salt)));
-    let digits = format!("{bits:032x}");
-    // The form of a random UUID.
-    format!(
-        "{}-{}-4{}-8{}-{}",
-        &digits[..8],
-        &digits[8..12],
-        &digits[13..16],
-        &digits[17..20],
-        &digits[20..]
-    )
+#[async_trait]
+impl Target for HttpTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            confirmation: Confirmation::SameBatch,
+            records_max: RECORDS_MAX,
+            ..Capabilities::DEFAULT
+        }
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let id = request_id(batch);
+        let response = self
+            .0
+            .post(headers(batch, &id)?, body(batch, &id).into(), TIMEOUT);
+        confirm(response.await?, &id)
+    }
+
+    async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
+        Ok(format!("POST {}", self.0.name()))
+    }
+}
+
+fn headers(batch: &Batch<'_>, id: &str) -> Result<HeaderMap, DeliveryError> {
+    let delivery = batch.source.stream_arn.replacen("kinesis", "firehose", 1);
+    let delivery = delivery.split(":stream/").next().unwrap_or_default();
+    let arn = format!("{delivery}:deliverystream/{}", batch.source.pipe);
+    let mut headers = HeaderMap::new();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    headers.insert(
+        "x-amz-firehose-protocol-version",
+        HeaderValue::from_static("1.0"),
+    );
+    headers.insert(
+        "x-amz-firehose-request-id",
+        HeaderValue::from_str(id).expect("a UUID"),
+    );
+    headers.insert(
+        "x-amz-firehose-source-arn",
+        sensitive_header("the name of the pipe", &arn)?,
+    );
+    Ok(headers)
+}
+
+fn body(batch: &Batch<'_>, id: &str) -> Vec<u8> {
+    let now = timestamp(SystemTime::now()).as_millis();
+    // Neither a UUID nor Base64 needs escapes.
+    let mut json = format!(r#"{{"requestId":"{id}","timestamp":{now},"records":["#);
+    for (offset, record) in batch.records.iter().enumerate() {
+        json.push_str(if offset == 0 {
+            r#"{"data":""#
+        } else {
+            r#",{"data":""#
+        });
+        STANDARD.encode_append(&record.data, &mut json);
+        json.push_str(r#""}"#);
+    }
+    json.push_str("]}");
+    let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+    let written = compressed.write_all(json.as_bytes());
+    written
+        .and_then(|()| compressed.finish())
+        .expect("a vector takes everything")
+}
+
+/// Firehose requires a JSON response with the ID. Here any other body passes too, but a JSON response must not contradict.
+fn confirm(response: HttpResponse, id: &str) -> Result<(), DeliveryError> {
+    let response = response.success()?;
+    let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    // An endpoint that does not speak Firehose can have request IDs of its own, but then no such timestamp.
+    let is_for_another =
+        answer["timestamp"].is_number() && answer["requestId"].as_str().is_some_and(|it| it != id);
+    let has_error = answer["errorMessage"]
+        .as_str()
+        .is_some_and(|it| !it.is_empty());
+    if is_for_another || has_error {
+        let message = format!(
+            "the response does not confirm the request {id}: {}",
+            response.summary()
+        );
+        return Err(DeliveryError::Target(message));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_confirms_unless_it_says_otherwise() {
+        for (body, is_confirmed) in [
+            (
+                r#"{"requestId": "a", "timestamp": 1, "errorMessage": null}"#,
+                true,
+            ),
+            ("", true),
+            ("ok", true),
+            (r#"{"requestId": "its own"}"#, true),
+            (r#"{"requestId": "b", "timestamp": 1}"#, false),
+            (
+                r#"{"requestId": "a", "timestamp": 1, "errorMessage": "disk full"}"#,
+                false,
+            ),
+            ("<html>Sign in</html>", false),
+        ] {
+            let confirmed = confirm(HttpResponse::of(200, body), "a");
+            assert_eq!(confirmed.is_ok(), is_confirmed, "{body}");
+        }
+    }
 }

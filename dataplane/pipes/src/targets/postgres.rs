@@ -1,263 +1,385 @@
 //! Writes records into a table of PostgreSQL, each exactly once.
 //!
 //! One transaction writes the rows of a batch and the position of its shard, in the table `anabranch_positions`. The
-//! position that the transaction replaces must be the one that this worker knows, so two workers cannot write the same
-//! records.
+//! position that the transaction replaces must be the one that this worker knows. So two workers cannot write the same
+//! records, and a database that has lost transactions is noticed.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+mod table;
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anabranch_crds::desired_pipe::DesiredPipe;
-use anabranch_crds::{Secrets, pipe};
+use anabranch_crds::pipe::Mapping;
+use anabranch_crds::{DesiredPipe, pipe};
 use anabranch_wire::versioned_json::Unreadable;
-use tokio::time::timeout;
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Row, Transaction};
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Error};
 
-use super::{DeliveryError, describe};
-use crate::batch::{Batch, unpack};
-use crate::json::field_names;
-use crate::postgres::{PostgresClient, quote, quote_table};
-use crate::retry::Refused;
-use crate::state::{ReadError, check_sequence_number};
+use self::table::{Row, Statement, Table, TableColumn};
+use super::upsert::Upsert;
+use super::{Capabilities, Confirmation, DeliveryError, Rejection, Target, describe};
+use crate::batch::{Batch, Checkpoint, Prepared, UserRecord};
+use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
+use crate::mapping::UnmappedFields;
 
-const TIMEOUT: Duration = Duration::from_mins(2);
-const CREATE_POSITIONS: &str = "CREATE TABLE IF NOT EXISTS anabranch_positions \
+const WRITE_TIMEOUT: Duration = Duration::from_mins(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const RECORDS_MAX: usize = 10_000;
+/// How long the columns are used without reading them again, while every field has one.
+const COLUMNS_AGE_MAX: Duration = Duration::from_secs(1);
+/// Statements that are sent without waiting for a response. Up to 30, `join_all` starts them in their order.
+const PIPELINE_MAX: usize = 30;
+
+/// A server does not notice a closed connection while it waits for a lock, and a worker that hangs holds its locks. So the
+/// server needs deadlines of its own, unless it has some.
+const BEGIN: &str = "BEGIN; SELECT set_config(name, '100s', true) \
+    FROM (VALUES ('statement_timeout'), ('idle_in_transaction_session_timeout')) AS limits (name) WHERE current_setting(name) = '0'";
+/// A view or a foreign table can hide a default.
+const COLUMNS: &str = "WITH RECURSIVE types AS ( \
+        SELECT attnum, atttypid AS type, atttypmod AS modifier FROM pg_attribute \
+        WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' \
+        UNION ALL SELECT attnum, typbasetype, typtypmod FROM types JOIN pg_type ON pg_type.oid = type WHERE typtype = 'd') \
+    SELECT attname::text, format_type(atttypid, atttypmod), format_type(type, modifier), \
+        atthasdef OR attidentity <> '' OR type <> atttypid OR relkind NOT IN ('r', 'p') \
+    FROM types JOIN pg_type ON pg_type.oid = type AND typtype <> 'd' \
+    JOIN pg_attribute ON attrelid = $1::regclass AND pg_attribute.attnum = types.attnum \
+    JOIN pg_class ON pg_class.oid = attrelid ORDER BY types.attnum";
+/// Without the lock, one of two sessions that create the table together fails.
+const CREATE_POSITIONS: &str = "SELECT pg_advisory_xact_lock(hashtext('anabranch_positions')); \
+    CREATE TABLE IF NOT EXISTS anabranch_positions \
     (pipe text NOT NULL, shard text NOT NULL, position text NOT NULL, PRIMARY KEY (pipe, shard))";
-/// Changes no row if another worker has changed the position.
-const SET_POSITION: &str = "INSERT INTO anabranch_positions (pipe, shard, position) VALUES ($1, $2, $3) \
-    ON CONFLICT (pipe, shard) DO UPDATE SET position = $3 WHERE anabranch_positions.position = $4";
+const GET_POSITION: &str =
+    "SELECT position FROM anabranch_positions WHERE pipe = $1 AND shard = $2";
+const FIRST_POSITION: &str = "INSERT INTO anabranch_positions (pipe, shard, position) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING";
+const NEXT_POSITION: &str =
+    "UPDATE anabranch_positions SET position = $3 WHERE pipe = $1 AND shard = $2 AND position = $4";
 
+#[derive(Debug)]
 pub(crate) struct PostgresTarget {
-    client: PostgresClient,
+    pool: PostgresPool,
     pipe: String,
-    /// The name of the table, quoted.
-    table: String,
-    /// Connections that no shard uses.
-    idle: Mutex<Vec<Client>>,
-    /// The names of the table's columns.
-    columns: Mutex<Option<Arc<BTreeSet<String>>>>,
+    /// Quoted.
+    table_name: String,
+    mapping: Mapping,
+    upsert: Option<Upsert>,
+    /// With the time at which its columns were asked for.
+    table: Mutex<(Arc<Table>, Instant)>,
     /// The last position that was written or read, by shard.
-    positions: Mutex<HashMap<String, Option<String>>>,
-}
-
-impl fmt::Debug for PostgresTarget {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let target = f.debug_struct("PostgresTarget");
-        { target }
-            .field("table", &self.table)
-            .finish_non_exhaustive()
-    }
+    positions: Mutex<HashMap<String, String>>,
+    unmapped: UnmappedFields,
 }
 
 impl PostgresTarget {
-    pub(crate) fn new(
+    /// Reads the columns of the table.
+    pub(crate) async fn open(
         pipe: &DesiredPipe,
-        postgres: &pipe::PostgresTarget,
-        secrets: &Secrets,
-    ) -> Result<Self, String> {
-        let password = postgres.password.as_ref();
+        settings: &pipe::PostgresTarget,
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
+        let pool = connector.postgres(
+            &settings.url,
+            settings.password.as_ref(),
+            settings.tls.as_ref(),
+        )?;
+        let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
+        let (table_name, asked) = (quote_table(&settings.table), Instant::now());
+        let read = async |client: &mut Client| columns(client, &table_name).await;
+        let columns = pool.with(READ_TIMEOUT, read).await?;
+        let table = Table::new(&table_name, columns, &pipe.mapping, upsert.as_ref())?;
         Ok(Self {
-            client: PostgresClient::new(&postgres.url, password, secrets)?,
+            pool,
             pipe: pipe.name.clone(),
-            table: quote_table(&postgres.table),
-            idle: Mutex::default(),
-            columns: Mutex::default(),
+            table_name,
+            mapping: pipe.mapping.clone(),
+            upsert,
+            table: Mutex::new((Arc::new(table), asked)),
             positions: Mutex::default(),
+            unmapped: UnmappedFields::default(),
         })
     }
 
-    /// The last record of a shard that is in the table.
-    pub(crate) async fn position(&self, shard_key: &str) -> Result<Option<String>, DeliveryError> {
-        let client = self.connect().await?;
-        let query = "SELECT position FROM anabranch_positions WHERE pipe = $1 AND shard = $2";
-        let row = client.query_opt(query, &[&self.pipe, &shard_key]).await;
-        let row = row.map_err(|error| delivery_error(&error))?;
-        let position = row.map(|row| stored_position(shard_key, &row)).transpose();
-        let position = position.map_err(|error| DeliveryError::Unavailable(error.to_string()))?;
-        lock(&self.positions).insert(shard_key.to_owned(), position.clone());
-        lock(&self.idle).push(client);
-        Ok(position)
-    }
-
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let mut client = self.connect().await?;
-        let sent = timeout(TIMEOUT, self.write(&mut client, batch)).await;
-        let sent = sent.unwrap_or_else(|_| {
-            let message = format!("no response within {} s", TIMEOUT.as_secs());
-            Err(DeliveryError::Unavailable(message))
-        });
-        match &sent {
-            // A connection may be broken.
-            Err(DeliveryError::Unavailable(_)) => {}
-            _ => lock(&self.idle).push(client),
-        }
-        if sent.is_err() {
-            // The table may be changed now.
-            lock(&self.columns).take();
-        }
-        sent
-    }
-
-    /// Writes the records, and takes that back.
-    pub(crate) async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        // Without the table for positions, which `connect` creates.
-        let client = self.client.open().await;
-        let mut client = client.map_err(|error| DeliveryError::Unavailable(describe(&error)))?;
-        let columns = self.columns(&client).await?;
-        let rows = rows(batch, &columns)?;
-        let columns: Vec<String> = rows.keys().flatten().cloned().collect();
-        let transaction = client.transaction().await;
-        let transaction = transaction.map_err(|error| delivery_error(&error))?;
-        self.insert(&transaction, rows).await?;
-        let undone = transaction.rollback().await;
-        undone.map_err(|error| delivery_error(&error))?;
-        let columns = columns.join(", ");
-        Ok(format!("insert it into {} ({columns})", self.table))
-    }
-
-    async fn write(&self, client: &mut Client, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let failed = |error: tokio_postgres::Error| delivery_error(&error);
-        let columns = self.columns(client).await?;
-        let rows = rows(batch, &columns)?;
-        let transaction = client.transaction().await.map_err(failed)?;
-        self.insert(&transaction, rows).await?;
-        let key = batch.shard_key;
-        let before = lock(&self.positions).get(key).cloned().flatten();
-        let after = batch.last_sequence_number();
-        let parameters: [&(dyn ToSql + Sync); 4] = [&self.pipe, &key, &after, &before];
-        let set = transaction.execute(SET_POSITION, &parameters).await;
-        if set.map_err(failed)? == 0 {
-            return Err(DeliveryError::Superseded);
-        }
-        // If the connection breaks now, the next attempt finds another position than expected, and the shard is read again
-        // from there.
-        transaction.commit().await.map_err(failed)?;
-        lock(&self.positions).insert(key.to_owned(), Some(after.to_owned()));
-        Ok(())
-    }
-
-    async fn insert(
-        &self,
-        transaction: &Transaction<'_>,
-        rows: BTreeMap<Vec<String>, String>,
-    ) -> Result<(), DeliveryError> {
-        let failed = |error: tokio_postgres::Error| delivery_error(&error);
-        let table = &self.table;
-        for (columns, rows) in rows {
-            let quoted: Vec<_> = columns.iter().map(|column| quote(column)).collect();
-            let names = quoted.join(", ");
-            let insert = format!(
-                "INSERT INTO {table} ({names}) SELECT {names} FROM json_populate_recordset(NULL::{table}, $1::text::json)"
+    async fn read_table(&self, client: &Client) -> Result<Arc<Table>, DeliveryError> {
+        let asked = Instant::now();
+        let columns = columns(client, &self.table_name).await?;
+        let mut known = lock(&self.table);
+        if known.0.columns != columns {
+            let table = Table::new(
+                &self.table_name,
+                columns,
+                &self.mapping,
+                self.upsert.as_ref(),
             );
-            let insert = transaction.prepare(&insert).await.map_err(failed)?;
-            transaction
-                .execute(&insert, &[&rows])
-                .await
-                .map_err(failed)?;
+            known.0 = Arc::new(table?);
+        }
+        known.1 = asked;
+        Ok(Arc::clone(&known.0))
+    }
+
+    /// A field without a column may have got one just now, so the columns are read again before such a field is left out.
+    async fn table_for(
+        &self,
+        client: &Client,
+        batch: &Batch<'_>,
+    ) -> Result<Arc<Table>, DeliveryError> {
+        let (table, asked) = lock(&self.table).clone();
+        let is_complete = |row: &Row| row.version == table.version && row.unmapped.is_empty();
+        let mut rows = batch.records.iter().map(UserRecord::prepared::<Row>);
+        if asked.elapsed() < COLUMNS_AGE_MAX && rows.all(|row| row.is_some_and(is_complete)) {
+            return Ok(table);
+        }
+        self.read_table(client).await
+    }
+
+    fn rows<'a>(
+        &self,
+        table: &Table,
+        batch: &Batch<'a>,
+    ) -> Result<Vec<Cow<'a, Row>>, DeliveryError> {
+        let (mut rows, mut rejected) = (Vec::with_capacity(batch.records.len()), Vec::new());
+        for (offset, record) in batch.records.iter().enumerate() {
+            match record.prepared::<Row>() {
+                Some(row) if row.version == table.version => rows.push(Cow::Borrowed(row)),
+                _ => match table.row(record, self.upsert.as_ref()) {
+                    Ok(row) => rows.push(Cow::Owned(row)),
+                    Err(reason) => rejected.push((offset, reason)),
+                },
+            }
+        }
+        if !rejected.is_empty() {
+            return Err(DeliveryError::Record(Rejection::Found(rejected)));
+        }
+        Ok(rows)
+    }
+
+    async fn write(
+        &self,
+        client: &Client,
+        batch: &Batch<'_>,
+        end: &str,
+    ) -> Result<(), DeliveryError> {
+        let table = self.table_for(client, batch).await?;
+        let rows = self.rows(&table, batch)?;
+        let rows: Vec<&Row> = rows.iter().map(AsRef::as_ref).collect();
+        client
+            .batch_execute(BEGIN)
+            .await
+            .map_err(|it| postgres_failure(&it))?;
+        self.move_position(client, batch.shard_key, end).await?;
+        execute(client, &table.statements(&rows)).await?;
+        // If the response is lost, the next attempt finds another position than it expects. Deferred constraints fail here.
+        client
+            .batch_execute("COMMIT")
+            .await
+            .map_err(|it| row_failure(&it))?;
+        lock(&self.positions).insert(batch.shard_key.to_owned(), end.to_owned());
+        for row in rows {
+            self.unmapped.count(&row.unmapped);
         }
         Ok(())
     }
 
-    async fn columns(&self, client: &Client) -> Result<Arc<BTreeSet<String>>, DeliveryError> {
-        if let Some(columns) = &*lock(&self.columns) {
-            return Ok(Arc::clone(columns));
-        }
-        let query = "SELECT attname::text FROM pg_attribute \
-            WHERE attrelid = $1::text::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = ''";
-        let rows = client.query(query, &[&self.table]).await;
-        let rows = rows.map_err(|error| delivery_error(&error))?;
-        let columns: Arc<BTreeSet<String>> = Arc::new(rows.iter().map(|row| row.get(0)).collect());
-        *lock(&self.columns) = Some(Arc::clone(&columns));
-        Ok(columns)
-    }
-
-    /// An idle connection, or a new one.
-    async fn connect(&self) -> Result<Client, DeliveryError> {
-        while let Some(client) = lock(&self.idle).pop() {
-            if !client.is_closed() {
-                return Ok(client);
-            }
-        }
-        let client = self.client.open().await;
-        let client = client.map_err(|error| DeliveryError::Unavailable(describe(&error)))?;
-        let created = client.batch_execute(CREATE_POSITIONS).await;
-        created.map_err(|error| delivery_error(&error))?;
-        Ok(client)
-    }
-}
-
-/// The position in a row of `anabranch_positions`.
-fn stored_position(shard_key: &str, row: &Row) -> Result<String, ReadError> {
-    let name = format!("the row {shard_key} of anabranch_positions");
-    let position: String = row
-        .try_get(0)
-        .map_err(|error| Unreadable::content(&name, &describe(&error)))?;
-    check_sequence_number(&name, &position)?;
-    Ok(position)
-}
-
-/// The records as JSON lists, by the columns that they have. So columns that a record leaves out get their defaults.
-fn rows(
-    batch: &Batch<'_>,
-    columns: &BTreeSet<String>,
-) -> Result<BTreeMap<Vec<String>, String>, DeliveryError> {
-    let mut groups = BTreeMap::<Vec<String>, String>::new();
-    for (offset, record) in batch.records.iter().enumerate() {
-        let refused = |message: &str| DeliveryError::Refused {
-            refused: Refused::Found(offset),
-            message: message.to_owned(),
+    async fn move_position(
+        &self,
+        client: &Client,
+        shard_key: &str,
+        end: &str,
+    ) -> Result<(), DeliveryError> {
+        let before = lock(&self.positions).get(shard_key).cloned();
+        let mut parameters = vec![text(&self.pipe), text(&shard_key), text(&end)];
+        parameters.extend(before.as_ref().map(text));
+        let statement = if before.is_some() {
+            NEXT_POSITION
+        } else {
+            FIRST_POSITION
         };
-        for data in unpack(&record.data) {
-            let data = std::str::from_utf8(data.as_ref());
-            let fields = data.ok().and_then(field_names);
-            let (Ok(data), Some(fields)) = (data, fields) else {
-                return Err(refused(crate::json::NO_OBJECT));
-            };
-            let known = fields.into_iter().filter(|field| columns.contains(field));
-            let known: BTreeSet<_> = known.collect();
-            if known.is_empty() {
-                return Err(refused(crate::json::NO_COLUMN));
+        match client.execute_typed(statement, &parameters).await {
+            Ok(0) => Err(DeliveryError::Superseded),
+            Ok(_) => Ok(()),
+            Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => {
+                Err(DeliveryError::Superseded)
             }
-            let rows = groups.entry(known.into_iter().collect()).or_default();
-            rows.push(if rows.is_empty() { '[' } else { ',' });
-            rows.push_str(data);
+            Err(error) => Err(positions_failure(&error)),
         }
     }
-    for rows in groups.values_mut() {
-        rows.push(']');
+
+    /// Creates the table of positions only if it is missing, because that needs a permission even with `IF NOT EXISTS`.
+    async fn read_position(
+        &self,
+        client: &Client,
+        shard_key: &str,
+    ) -> Result<Option<Checkpoint>, DeliveryError> {
+        let parameters = [text(&self.pipe), text(&shard_key)];
+        let mut found = client.query_typed(GET_POSITION, &parameters).await;
+        if found
+            .as_ref()
+            .is_err_and(|it| it.code() == Some(&SqlState::UNDEFINED_TABLE))
+        {
+            let created = client.batch_execute(CREATE_POSITIONS).await;
+            created.map_err(|it| positions_failure(&it))?;
+            found = client.query_typed(GET_POSITION, &parameters).await;
+        }
+        let Some(row) = found.map_err(|it| positions_failure(&it))?.pop() else {
+            lock(&self.positions).remove(shard_key);
+            return Ok(None);
+        };
+        let unreadable = |error: &dyn std::error::Error| {
+            let name = format!("the row {shard_key} of anabranch_positions");
+            DeliveryError::Configuration(Unreadable::content(&name, &describe(error)).to_string())
+        };
+        let position: String = row.try_get(0).map_err(|it| unreadable(&it))?;
+        let checkpoint = position
+            .parse::<Checkpoint>()
+            .map_err(|it| unreadable(&it))?;
+        lock(&self.positions).insert(shard_key.to_owned(), position);
+        Ok(Some(checkpoint))
     }
-    Ok(groups)
+
+    /// Writes the rows, and takes that back.
+    async fn rehearse(&self, client: &Client, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        let table = self.table_for(client, batch).await?;
+        let rows = self.rows(&table, batch)?;
+        let rows: Vec<&Row> = rows.iter().map(AsRef::as_ref).collect();
+        client
+            .batch_execute(BEGIN)
+            .await
+            .map_err(|it| postgres_failure(&it))?;
+        execute(client, &table.statements(&rows)).await?;
+        let undone = client
+            .batch_execute("SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK")
+            .await;
+        undone.map_err(|it| row_failure(&it))?;
+        for row in &rows {
+            self.unmapped.count(&row.unmapped);
+        }
+        Ok(table.describe(&rows))
+    }
 }
 
-/// Tells an error of the data from one of the database.
-fn delivery_error(error: &tokio_postgres::Error) -> DeliveryError {
+#[async_trait]
+impl Target for PostgresTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            confirmation: Confirmation::Checkpoint,
+            records_max: RECORDS_MAX,
+            ..Capabilities::DEFAULT
+        }
+    }
+
+    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+        let table = Arc::clone(&lock(&self.table).0);
+        let row = table.row(record, self.upsert.as_ref())?;
+        record.prepared = Some(Prepared {
+            bytes: row.memory_bytes(),
+            value: Arc::new(row),
+        });
+        Ok(())
+    }
+
+    async fn refresh(&self) -> Result<(), DeliveryError> {
+        let read = async |client: &mut Client| self.read_table(client).await;
+        self.pool.with(READ_TIMEOUT, read).await.map(drop)
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let Some(end) = batch.end().map(String::from) else {
+            return Ok(());
+        };
+        let write = async |client: &mut Client| self.write(client, batch, &end).await;
+        self.pool.with(WRITE_TIMEOUT, write).await
+    }
+
+    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        let rehearse = async |client: &mut Client| self.rehearse(client, batch).await;
+        self.pool.with(WRITE_TIMEOUT, rehearse).await
+    }
+
+    async fn checkpoint(&self, shard_key: &str) -> Result<Option<Checkpoint>, DeliveryError> {
+        let read = async |client: &mut Client| self.read_position(client, shard_key).await;
+        self.pool.with(READ_TIMEOUT, read).await
+    }
+
+    fn unmapped(&self) -> Option<(u64, String)> {
+        Some((self.unmapped.total(), self.unmapped.summary()?))
+    }
+}
+
+async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, DeliveryError> {
+    let rows = client.query_typed(COLUMNS, &[text(&table)]).await;
+    let columns = rows.and_then(|rows| {
+        let columns = rows.iter().map(|row| {
+            Ok(TableColumn {
+                name: row.try_get(0)?,
+                sql_type: row.try_get(1)?,
+                base_type: row.try_get(2)?,
+                has_default: row.try_get(3)?,
+            })
+        });
+        columns.collect()
+    });
+    columns.map_err(|it| postgres_failure(&it))
+}
+
+async fn execute(client: &Client, statements: &[Statement]) -> Result<(), DeliveryError> {
+    for statements in statements.chunks(PIPELINE_MAX) {
+        let running: Vec<_> = statements
+            .iter()
+            .map(|it| execute_one(client, it))
+            .collect();
+        // After the first error, the others only say that the transaction is aborted.
+        if let Some(error) = join_all(running).await.into_iter().find_map(Result::err) {
+            return Err(row_failure(&error));
+        }
+    }
+    Ok(())
+}
+
+async fn execute_one(client: &Client, statement: &Statement) -> Result<u64, Error> {
+    client
+        .execute_typed(&statement.sql, &[text(&statement.rows)])
+        .await
+}
+
+fn text<T: ToSql + Sync>(value: &T) -> (&(dyn ToSql + Sync), Type) {
+    (value, Type::TEXT)
+}
+
+/// Classifies the error of a statement with rows.
+fn row_failure(error: &Error) -> DeliveryError {
     let Some(reason) = error.as_db_error() else {
-        return DeliveryError::Unavailable(describe(error));
+        return postgres_failure(error);
     };
-    let mut message = reason.message().to_owned();
-    if let Some(detail) = reason.detail() {
-        message = format!("{message}: {detail}");
-    }
-    let hint = match *reason.code() {
-        SqlState::UNDEFINED_TABLE => ": create it, with a column for each field",
-        SqlState::INSUFFICIENT_PRIVILEGE => {
-            ": the user needs INSERT on the table and CREATE on its schema, for the table anabranch_positions"
-        }
-        _ => "",
+    let message = match reason.detail() {
+        Some(detail) => format!("{}: {detail}", reason.message()),
+        None => reason.message().to_owned(),
     };
-    let class = &reason.code().code()[..2];
-    // 22 and 23: the values do not fit the columns, or break a constraint. Everything else is not about one record.
-    if matches!(class, "22" | "23") {
-        DeliveryError::refused(message)
+    if *reason.code() == SqlState::CARDINALITY_VIOLATION {
+        // Two spellings of one key, such as a UUID in upper and lower case. Smaller batches separate them.
+        DeliveryError::Record(Rejection::TooLarge(message))
+    } else if is_row_error(error) {
+        DeliveryError::rejected(message)
     } else {
-        DeliveryError::Unavailable(format!("{message}{hint}"))
+        postgres_failure(error)
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn positions_failure(error: &Error) -> DeliveryError {
+    match error.as_db_error() {
+        Some(reason) if *reason.code() == SqlState::INSUFFICIENT_PRIVILEGE => {
+            DeliveryError::Configuration(format!(
+                "{}: the user needs SELECT, INSERT and UPDATE on the table anabranch_positions, or CREATE on its schema",
+                reason.message()
+            ))
+        }
+        _ => postgres_failure(error),
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

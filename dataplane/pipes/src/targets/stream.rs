@@ -1,130 +1,298 @@
 //! Copies records to another stream, with their partition keys.
+//!
+//! **Invariant:** the first copies of the records of a key are in their order, also if the stream throttles a part of a call.
 
-use std::sync::Arc;
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anabranch_client::{CallError, Credentials, Endpoint, Kinesis};
-use anabranch_crds::{Secrets, pipe};
-use anabranch_wire::Action;
+use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis};
+use anabranch_crds::pipe;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsRequestEntry};
+use async_trait::async_trait;
+use rustls::ClientConfig;
+use tokio::time::{Instant, sleep};
 
-use tokio::time::sleep;
-use tracing::warn;
-
-use super::DeliveryError;
-use crate::batch::Batch;
-use crate::configured::secret_entry;
-use crate::environment::Environment;
-use crate::retry::Refused;
+use super::one_by_one::after;
+use super::{Capabilities, DeliveryError, Target, Unit};
+use crate::batch::{Batch, UserRecord};
+use crate::connection::{AwsCredentials, Connector, connection_failure, is_aws_region};
 
 /// The pause before throttled records are sent again.
 const BACKOFF: Duration = Duration::from_millis(200);
+/// How long a partly written batch is retried here. The engine would send some of the written records again.
+const RETRY_TIME_MAX: Duration = Duration::from_mins(4);
+/// The same while no call writes anything.
+const STANDSTILL_MAX: Duration = Duration::from_secs(15);
+/// The limits of `PutRecords` that every server has.
+const RECORDS_MAX: usize = 500;
+const BYTES_MAX: usize = 5 << 20;
+/// The default of release 743f1a3.
+const FORMER_REGION: &str = "us-east-1";
 
 #[derive(Debug)]
 pub(crate) struct StreamTarget {
-    kinesis: Arc<Kinesis>,
+    server: Server,
     stream: String,
+    /// Whether the last response promised [`KeyOrder::Kept`].
+    keeps_key_order: AtomicBool,
 }
+
+#[derive(Debug)]
+enum Server {
+    Own(Arc<Kinesis>),
+    Other(Box<OtherServer>),
+}
+
+#[derive(Debug)]
+struct OtherServer {
+    endpoint: Endpoint,
+    tls: Arc<ClientConfig>,
+    credentials: AwsCredentials,
+    region: Option<String>,
+    /// The client that has written to the stream. Until then, the region may be open.
+    client: OnceLock<Kinesis>,
+}
+
+type PutResult = Result<(PutRecordsOutput, KeyOrder), CallError>;
 
 impl StreamTarget {
     pub(crate) fn new(
         stream: &pipe::StreamTarget,
-        secrets: &Secrets,
-        environment: &Arc<Environment>,
-    ) -> Result<Self, String> {
-        let kinesis = match &stream.endpoint {
-            None => Arc::clone(&environment.kinesis),
-            Some(endpoint) => {
-                let endpoint: Endpoint = endpoint.parse()?;
-                let credentials = credentials(stream, &endpoint, secrets)?;
-                let region = stream.region.as_deref().unwrap_or("us-east-1");
-                Arc::new(Kinesis::connect(endpoint, region, credentials)?)
-            }
-        };
-        Ok(Self {
-            kinesis,
-            stream: stream.name.clone(),
-        })
+        connector: Connector<'_>,
+        own: &Arc<Kinesis>,
+    ) -> Result<Self, DeliveryError> {
+        let mut target = Self::here(Arc::clone(own), &stream.name);
+        if let Some(endpoint) = &stream.endpoint {
+            target.server = Server::Other(Box::new(OtherServer::new(endpoint, stream, connector)?));
+        }
+        Ok(target)
     }
 
     /// A stream on the server of the pipe.
     pub(crate) fn here(kinesis: Arc<Kinesis>, stream: &str) -> Self {
         Self {
-            kinesis,
+            server: Server::Own(kinesis),
             stream: stream.to_owned(),
+            keeps_key_order: AtomicBool::new(false),
         }
     }
 
-    pub(crate) fn name(&self) -> &str {
-        &self.stream
+    /// The offsets for the next call, from the start of `pending`.
+    fn next_call(&self, batch: &Batch<'_>, pending: &[usize], records_max: usize) -> Vec<usize> {
+        let keeps_order = self.keeps_key_order.load(Ordering::Relaxed);
+        let mut keys = HashSet::new();
+        let offsets = pending.iter().copied().filter(|offset| {
+            let key = batch.records[*offset].partition_key.as_deref();
+            keeps_order || key.is_none_or(|key| keys.insert(key))
+        });
+        offsets.take(records_max).collect()
     }
 
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let entries = batch.records.iter().map(|record| PutRecordsRequestEntry {
-            data: record.data.clone(),
-            partition_key: record.partition_key.clone(),
+    /// Removes the written records from `pending`. An error means that some records of `call` remain.
+    async fn put(
+        &self,
+        batch: &Batch<'_>,
+        call: &[usize],
+        pending: &mut Vec<usize>,
+    ) -> Result<(), DeliveryError> {
+        let entries = call.iter().map(|offset| PutRecordsRequestEntry {
+            data: batch.records[*offset].data.clone(),
+            partition_key: batch.records[*offset].partition_key.clone(),
             explicit_hash_key: None,
         });
-        let mut input = PutRecordsInput {
+        let input = PutRecordsInput {
             stream_name: Some(self.stream.clone()),
             records: entries.collect(),
             ..PutRecordsInput::default()
         };
-        loop {
-            let output: Result<PutRecordsOutput, _> =
-                self.kinesis.call(Action::PutRecords, &input).await;
-            let error = match output {
-                Ok(output) => {
-                    let results = output.records.iter();
-                    let Some(failed) = results.clone().find(|result| result.error_code.is_some())
-                    else {
-                        return Ok(());
-                    };
-                    let message = failed.error_message.as_deref().unwrap_or("throttled");
-                    let error = DeliveryError::Unavailable(message.to_owned());
-                    let mut has_failed = results.map(|result| result.error_code.is_some());
-                    // The others are written: only these are sent again.
-                    input.records.retain(|_| has_failed.next().unwrap_or(true));
-                    error
-                }
-                Err(error) => self.delivery_error(&error),
-            };
-            if input.records.len() == batch.records.len() {
-                return Err(error);
-            }
-            warn!(stream = self.stream, %error, "some records not written, retrying");
-            sleep(BACKOFF).await;
-        }
+        let result = match &self.server {
+            Server::Own(kinesis) => kinesis.put_records(&input).await,
+            Server::Other(server) => server.put(&input, &batch.source.region).await?,
+        };
+        let (output, order) = result.map_err(|error| self.failure(&error))?;
+        self.keeps_key_order
+            .store(order == KeyOrder::Kept, Ordering::Relaxed);
+        let results = call.iter().zip(&output.records);
+        let (written, failed): (Vec<_>, Vec<_>) =
+            results.partition(|(_, it)| it.error_code.is_none() && it.sequence_number.is_some());
+        pending.retain(|offset| written.binary_search_by_key(offset, |it| *it.0).is_err());
+        failed.first().map_or(Ok(()), |(_, result)| {
+            let message = result
+                .error_message
+                .as_deref()
+                .unwrap_or("the record was not written");
+            Err(DeliveryError::Target(message.to_owned()))
+        })
     }
 
-    fn delivery_error(&self, error: &CallError) -> DeliveryError {
-        match error.kind() {
-            Some("ValidationException" | "InvalidArgumentException") => DeliveryError::Refused {
-                refused: Refused::Some,
-                message: error.to_string(),
-            },
-            Some("ResourceNotFoundException") => DeliveryError::Unavailable(format!(
+    fn failure(&self, error: &CallError) -> DeliveryError {
+        let message = error.to_string();
+        let CallError::Refused { status, kind, .. } = error else {
+            return connection_failure(message);
+        };
+        match kind.as_str() {
+            "ValidationException" | "InvalidArgumentException" => DeliveryError::rejected(message),
+            _ if *status == 413 => DeliveryError::rejected(message),
+            "ResourceNotFoundException" => DeliveryError::Configuration(format!(
                 "the stream {} does not exist: create it",
                 self.stream
             )),
-            _ => DeliveryError::Unavailable(error.to_string()),
+            "AccessDeniedException"
+            | "UnrecognizedClientException"
+            | "InvalidSignatureException"
+            | "KMSAccessDeniedException" => DeliveryError::Configuration(format!(
+                "{message}: check the region, the credentials and their permissions"
+            )),
+            _ => DeliveryError::Target(message),
         }
     }
 }
 
-fn credentials(
-    stream: &pipe::StreamTarget,
-    endpoint: &Endpoint,
-    secrets: &Secrets,
-) -> Result<Credentials, String> {
-    match &stream.credentials {
-        Some(name) => Ok(Credentials {
-            access_key_id: secret_entry(secrets, name, "AWS_ACCESS_KEY_ID")?.to_owned(),
-            secret_access_key: secret_entry(secrets, name, "AWS_SECRET_ACCESS_KEY")?.to_owned(),
-            session_token: None,
-        }),
-        None => Credentials::discover(|_| None, endpoint.is_loopback()).map_err(|_| {
-            "to.stream.credentials is missing: set it to the name of a Secret".to_owned()
-        }),
+#[async_trait]
+impl Target for StreamTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            unit: Unit::Record,
+            records_max: RECORDS_MAX,
+            bytes_max: BYTES_MAX,
+            ..Capabilities::DEFAULT
+        }
+    }
+
+    fn size(&self, record: &UserRecord) -> usize {
+        record.data.len() + record.partition_key.as_deref().map_or(0, str::len)
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let deadline = Instant::now() + RETRY_TIME_MAX;
+        let mut pending: Vec<usize> = (0..batch.records.len()).collect();
+        let mut records_max = RECORDS_MAX;
+        let mut progress = (pending.len(), Instant::now());
+        while let Some(&first) = pending.first() {
+            if pending.len() < progress.0 {
+                progress = (pending.len(), Instant::now());
+            }
+            let call = self.next_call(batch, &pending, records_max);
+            let error = match self.put(batch, &call, &mut pending).await {
+                Ok(()) if pending.is_empty() || Instant::now() < deadline => continue,
+                Ok(()) => DeliveryError::Target("the stream takes the records slowly".to_owned()),
+                Err(DeliveryError::Record(_)) if call.len() > 1 => {
+                    records_max = call.len() / 2;
+                    continue;
+                }
+                Err(error) => error,
+            };
+            // The engine waits, and shows why, unless that would repeat written records.
+            let confirmed = pending.first().copied().unwrap_or(first);
+            let has_gaps = confirmed + pending.len() < batch.records.len();
+            let is_moving = confirmed > first;
+            let has_time = Instant::now() < deadline.min(progress.1 + STANDSTILL_MAX);
+            let may_pass = matches!(error, DeliveryError::Target(_)) && has_time;
+            if !(may_pass && (has_gaps || is_moving)) {
+                return Err(after(confirmed, error));
+            }
+            sleep(BACKOFF).await;
+        }
+        Ok(())
+    }
+
+    async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
+        Ok(format!("put it into {}", self.stream))
+    }
+}
+
+impl OtherServer {
+    fn new(
+        endpoint: &str,
+        stream: &pipe::StreamTarget,
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
+        let endpoint: Endpoint = endpoint.parse().map_err(DeliveryError::Configuration)?;
+        let region = stream
+            .region
+            .as_deref()
+            .or_else(|| region_in_host(endpoint.host()));
+        let secret = stream.credentials.as_deref();
+        let credentials = if secret.is_none() && endpoint.is_loopback() && !connector.has_aws_role()
+        {
+            let placeholder = Credentials::discover(|_| None, true);
+            AwsCredentials::fixed(placeholder.map_err(DeliveryError::Configuration)?)
+        } else {
+            connector.aws(secret, region.unwrap_or(FORMER_REGION))?
+        };
+        Ok(Self {
+            region: region.map(str::to_owned),
+            endpoint,
+            tls: Arc::new(connector.tls(stream.tls.as_ref())?),
+            credentials,
+            client: OnceLock::new(),
+        })
+    }
+
+    async fn put(
+        &self,
+        input: &PutRecordsInput,
+        pipe_region: &str,
+    ) -> Result<PutResult, DeliveryError> {
+        let credentials = self.credentials.get().await?;
+        if let Some(client) = self.client.get() {
+            client.replace_credentials(credentials);
+            return Ok(client.put_records(input).await);
+        }
+        let region = self.region.as_deref().unwrap_or(pipe_region);
+        let result = self.put_in(region, &credentials, input).await;
+        let kind = result.as_ref().err().and_then(CallError::kind);
+        let may_be_elsewhere = matches!(
+            kind,
+            Some("InvalidSignatureException" | "ResourceNotFoundException")
+        );
+        if may_be_elsewhere && self.region.is_none() && region != FORMER_REGION {
+            return Ok(self.put_in(FORMER_REGION, &credentials, input).await);
+        }
+        Ok(result)
+    }
+
+    async fn put_in(
+        &self,
+        region: &str,
+        credentials: &Credentials,
+        input: &PutRecordsInput,
+    ) -> PutResult {
+        let tls = Some(Arc::clone(&self.tls));
+        let client = Kinesis::with_tls(self.endpoint.clone(), tls, region, credentials.clone());
+        let output = client.put_records(input).await?;
+        // Another shard may have been faster.
+        let _ = self.client.set(client);
+        Ok(output)
+    }
+}
+
+/// The region in a host of AWS, such as `kinesis.eu-central-1.amazonaws.com`.
+fn region_in_host(host: &str) -> Option<&str> {
+    let suffixes = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
+    let name = suffixes
+        .iter()
+        .find_map(|suffix| host.strip_suffix(suffix))?;
+    name.rsplit('.').find(|label| is_aws_region(label))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endpoint_of_aws_names_its_region() {
+        for (host, region) in [
+            ("kinesis.eu-central-1.amazonaws.com", Some("eu-central-1")),
+            (
+                "vpce-1-a.kinesis.us-west-2.vpce.amazonaws.com",
+                Some("us-west-2"),
+            ),
+            ("kinesis.eu-central-1.example.com", None),
+        ] {
+            assert_eq!(region_in_host(host), region);
+        }
     }
 }

@@ -1,0 +1,286 @@
+//! HTTP requests to a target, and what the status of a response says about the records.
+
+use std::fmt;
+use std::time::Duration;
+
+use anabranch_crds::pipe::{HttpHeader, TargetTls};
+use bytes::Bytes;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
+use reqwest::redirect::Policy;
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
+use rustls::ClientConfig;
+
+use super::{AwsSigner, Connector, connection_failure, wrong};
+use crate::targets::{DeliveryError, Rejection, describe, shorten};
+
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The rest of a response is not read. A bulk response for 10,000 rejected documents fits.
+const RESPONSE_BYTES_MAX: usize = 32 << 20;
+/// Headers that describe the body or the connection.
+const RESERVED_HEADERS: [&str; 4] = [
+    "content-length",
+    "content-encoding",
+    "transfer-encoding",
+    "connection",
+];
+/// How nginx, Apache and Go explain a 400 that is about TLS, and not about the records.
+const TLS_COMPLAINTS: [&str; 4] = [
+    "HTTPS port",
+    "HTTPS server",
+    "SSL certificate",
+    "SSL-enabled",
+];
+
+/// A URL that takes POST requests.
+pub(crate) struct HttpEndpoint {
+    client: Client,
+    url: Url,
+    headers: HeaderMap,
+    signer: Option<AwsSigner>,
+}
+
+#[derive(Debug)]
+pub(crate) struct HttpResponse {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: Vec<u8>,
+}
+
+impl Connector<'_> {
+    pub(crate) fn endpoint(
+        &self,
+        url: &str,
+        headers: &[HttpHeader],
+        tls: Option<&TargetTls>,
+    ) -> Result<HttpEndpoint, DeliveryError> {
+        let url =
+            Url::parse(url).map_err(|error| wrong(format!("the URL is not valid: {error}")))?;
+        if !matches!(url.scheme(), "http" | "https") {
+            return Err(wrong(anabranch_crds::refusal::TARGET_URL));
+        }
+        Ok(HttpEndpoint {
+            client: build(client_builder(self.tls(tls)?))?,
+            url,
+            headers: self.headers(headers)?,
+            signer: None,
+        })
+    }
+
+    fn headers(&self, headers: &[HttpHeader]) -> Result<HeaderMap, DeliveryError> {
+        let mut all = HeaderMap::new();
+        for header in headers {
+            let name = HeaderName::try_from(&header.name).ok();
+            let name = name.filter(|name| !RESERVED_HEADERS.contains(&name.as_str()));
+            let name = name.ok_or_else(|| {
+                wrong(format!(
+                    "the header {} cannot be set: remove it",
+                    header.name
+                ))
+            })?;
+            let value = match &header.value_from {
+                Some(key) => self.secret(key)?,
+                None => header.value.as_deref().unwrap_or_default(),
+            };
+            all.append(name, sensitive_header(&header.name, value)?);
+        }
+        Ok(all)
+    }
+}
+
+pub(super) fn client_builder(tls: ClientConfig) -> ClientBuilder {
+    Client::builder()
+        .tls_backend_preconfigured(tls)
+        .redirect(Policy::none())
+        .connect_timeout(CONNECT_TIMEOUT)
+        .user_agent("anabranch")
+}
+
+pub(super) fn build(builder: ClientBuilder) -> Result<Client, DeliveryError> {
+    builder.build().map_err(|error| wrong(describe(&error)))
+}
+
+/// Trims the value, because a Secret that was made from a file often ends with a line feed.
+pub(crate) fn sensitive_header(what: &str, value: &str) -> Result<HeaderValue, DeliveryError> {
+    let value = HeaderValue::from_str(value.trim());
+    let mut value =
+        value.map_err(|_| wrong(format!("{what} has a control character: remove it")))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+impl HttpEndpoint {
+    #[must_use]
+    pub(crate) fn with_header(mut self, name: &'static str, value: HeaderValue) -> Self {
+        self.headers.insert(name, value);
+        self
+    }
+
+    #[must_use]
+    pub(crate) fn signed_by(mut self, signer: AwsSigner) -> Self {
+        self.signer = Some(signer);
+        self
+    }
+
+    /// The URL without its user, password and query.
+    pub(crate) fn name(&self) -> String {
+        format!("{}{}", self.origin(), self.url.path())
+    }
+
+    /// Scheme, host and port.
+    pub(crate) fn origin(&self) -> String {
+        self.url.origin().ascii_serialization()
+    }
+
+    /// Returns the response, whatever its status. The headers of the manifest replace those in `headers`.
+    pub(crate) async fn post(
+        &self,
+        mut headers: HeaderMap,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<HttpResponse, DeliveryError> {
+        headers.extend(self.headers.clone());
+        if let Some(signer) = &self.signer {
+            signer
+                .sign(&Method::POST, self.url.as_str(), &mut headers, &body)
+                .await?;
+        }
+        let request = self.client.post(self.url.clone()).headers(headers);
+        exchange(request.body(body), timeout).await
+    }
+}
+
+impl fmt::Debug for HttpEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.origin())
+    }
+}
+
+pub(super) async fn exchange(
+    request: RequestBuilder,
+    timeout: Duration,
+) -> Result<HttpResponse, DeliveryError> {
+    let mut response = request.timeout(timeout).send().await.map_err(failure)?;
+    let mut body = Vec::new();
+    while body.len() < RESPONSE_BYTES_MAX
+        && let Some(chunk) = response.chunk().await.map_err(failure)?
+    {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(HttpResponse {
+        status: response.status(),
+        headers: std::mem::take(response.headers_mut()),
+        body,
+    })
+}
+
+/// Names only the origin, because the path of a webhook is often its token.
+fn failure(error: reqwest::Error) -> DeliveryError {
+    let origin = error.url().map(|url| url.origin().ascii_serialization());
+    let message = describe(&error.without_url());
+    connection_failure(match origin {
+        Some(origin) => format!("{origin}: {message}"),
+        None => message,
+    })
+}
+
+impl HttpResponse {
+    /// The status and the start of the body.
+    pub(crate) fn summary(&self) -> String {
+        format!("{}: {}", self.status, shorten(&self.body))
+    }
+
+    /// Accepts a 2xx response, unless it is a web page such as the sign-in form of a proxy.
+    pub(crate) fn success(self) -> Result<Self, DeliveryError> {
+        if !self.status.is_success() {
+            return Err(self.failure());
+        }
+        if self.is_web_page() {
+            return Err(DeliveryError::Target(format!(
+                "{} with a web page, which confirms nothing: check the URL, and any proxy that asks to sign in",
+                self.status
+            )));
+        }
+        Ok(self)
+    }
+
+    /// Only 400, 413 and 422 are about the content of a request.
+    pub(crate) fn failure(&self) -> DeliveryError {
+        let message = self.summary();
+        match self.status.as_u16() {
+            400 if TLS_COMPLAINTS.iter().any(|it| message.contains(it)) => {
+                wrong(format!("{message}: check the scheme of the URL, and tls"))
+            }
+            400 | 422 => DeliveryError::rejected(message),
+            413 => DeliveryError::Record(Rejection::TooLarge(message)),
+            401 | 403 | 407 => wrong(format!(
+                "{message}: check the credentials and their permissions"
+            )),
+            405 | 415 => wrong(format!("{message}: check the URL and the headers")),
+            300..400 => {
+                let location = self.headers.get(LOCATION).and_then(|it| it.to_str().ok());
+                let location = location.and_then(|it| it.split('?').next());
+                DeliveryError::Target(format!(
+                    "{} to {}: pipes do not follow redirects",
+                    self.status,
+                    location.unwrap_or("an unknown URL")
+                ))
+            }
+            _ => DeliveryError::Target(message),
+        }
+    }
+
+    /// The type alone says little: web frameworks send a plain `ok` as `text/html`.
+    fn is_web_page(&self) -> bool {
+        let start = shorten(&self.body).to_ascii_lowercase();
+        let start = start.trim_start_matches('\u{feff}').trim_start();
+        let kind = self.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
+        let is_html = kind.is_some_and(|kind| kind.starts_with(b"text/html"));
+        start.starts_with("<!doctype html")
+            || start.starts_with("<html")
+            || (is_html && start.starts_with('<'))
+    }
+}
+
+#[cfg(test)]
+impl HttpResponse {
+    pub(crate) fn of(status: u16, body: &str) -> Self {
+        Self {
+            status: StatusCode::from_u16(status).expect("a status"),
+            headers: HeaderMap::new(),
+            body: body.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_response_about_the_content_blames_records() {
+        let class = |status, body| match HttpResponse::of(status, body).success() {
+            Ok(_) => "confirmed",
+            Err(DeliveryError::Record(_)) => "record",
+            Err(DeliveryError::Configuration(_)) => "configuration",
+            Err(_) => "target",
+        };
+        for status in 300..600 {
+            let is_record = matches!(status, 400 | 413 | 422);
+            assert_eq!(class(status, "") == "record", is_record, "{status}");
+            assert_ne!(class(status, ""), "confirmed", "{status}");
+        }
+        for (status, body, expected) in [
+            (200, "ok", "confirmed"),
+            (204, "", "confirmed"),
+            (200, "\n<!DOCTYPE html><title>Sign in</title>", "target"),
+            (
+                400,
+                "The plain HTTP request was sent to HTTPS port",
+                "configuration",
+            ),
+            (401, "", "configuration"),
+        ] {
+            assert_eq!(class(status, body), expected, "{status} {body}");
+        }
+    }
+}

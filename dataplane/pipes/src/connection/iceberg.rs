@@ -1,0 +1,266 @@
+//! The connection to an Iceberg REST catalog: TLS, OAuth tokens that are renewed, and AWS signatures.
+//!
+//! The properties have the names that the clients for Java and Python use.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_crds::pipe::IcebergTarget;
+use async_trait::async_trait;
+use iceberg::io::{S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN};
+use iceberg::{Error, ErrorKind};
+use iceberg_catalog_rest::{AuthManager, AuthSession, HttpClient, HttpRequest, RestCatalogBuilder};
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName};
+use serde_json::Value;
+
+use super::http::{CONNECT_TIMEOUT, sensitive_header};
+use super::renewing::Renewing;
+use super::s3::{keys_in, region_in};
+use super::tls::Verification;
+use super::{AwsSigner, Connector, S3Stores, connection_failure, wrong};
+use crate::targets::{DeliveryError, describe, shorten};
+
+/// The header that asks the catalog for the keys of the store.
+const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
+/// How long the catalog may take to respond.
+const TIMEOUT: Duration = Duration::from_mins(1);
+/// Of a token without `expires_in`.
+const TOKEN_LIFETIME: Duration = Duration::from_mins(10);
+
+type Properties = HashMap<String, String>;
+
+pub(crate) struct IcebergConnection {
+    pub builder: RestCatalogBuilder,
+    pub properties: Properties,
+    pub stores: S3Stores,
+    pub token: CatalogToken,
+}
+
+/// The OAuth token of a catalog, if it uses one.
+#[derive(Clone, Debug)]
+pub(crate) struct CatalogToken(Arc<Renewing<String>>);
+
+impl CatalogToken {
+    /// For after an error of the catalog. One that has restarted may have forgotten a token that has not expired.
+    pub(crate) async fn renew_soon(&self) {
+        self.0.renew_soon().await;
+    }
+}
+
+impl Connector<'_> {
+    pub(crate) fn iceberg(
+        &self,
+        settings: &IcebergTarget,
+    ) -> Result<IcebergConnection, DeliveryError> {
+        let mut properties: Properties = settings.properties.clone().into_iter().collect();
+        if let Some(name) = &settings.credentials {
+            properties.extend(self.entries(name)?.clone());
+        }
+        properties.insert("uri".to_owned(), settings.catalog.clone());
+        if !properties.contains_key(S3_ACCESS_KEY_ID) {
+            properties.insert(
+                ACCESS_DELEGATION.to_owned(),
+                "vended-credentials".to_owned(),
+            );
+        }
+        // The catalog, the OAuth server and the store share the settings, and often only one of them has a private CA.
+        let tls = self.tls_material(settings.tls.as_ref())?.and_system_cas();
+        let tls = tls.config(Verification::ChainAndName)?;
+        let client = iceberg_http::Client::builder()
+            .use_preconfigured_tls(tls.clone())
+            .redirect(iceberg_http::redirect::Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(TIMEOUT);
+        let client = client.build().map_err(|error| wrong(describe(&error)))?;
+        let mut builder = RestCatalogBuilder::default().with_client(client);
+        let token = CatalogToken(Arc::new(Renewing::new()));
+        let is = |name: &str, value: &str| {
+            properties
+                .get(name)
+                .is_some_and(|it| it.eq_ignore_ascii_case(value))
+        };
+        if is("rest.auth.type", "sigv4") || is("rest.sigv4-enabled", "true") {
+            builder = builder.with_auth_manager(Signatures(self.catalog_signer(&properties)?));
+        } else if properties.contains_key("credential") && !is("rest.auth.type", "none") {
+            builder = builder.with_auth_manager(token.clone());
+        }
+        Ok(IcebergConnection {
+            builder,
+            stores: S3Stores::new(tls, self.aws_identity(region_in(&properties)))?,
+            properties,
+            token,
+        })
+    }
+
+    fn catalog_signer(&self, properties: &Properties) -> Result<AwsSigner, DeliveryError> {
+        let service = match properties.get("rest.signing-name").map(String::as_str) {
+            Some("glue") => "glue",
+            Some("s3tables") => "s3tables",
+            Some("execute-api") | None => "execute-api",
+            Some(_) => {
+                return Err(wrong(
+                    "rest.signing-name must be glue, s3tables or execute-api",
+                ));
+            }
+        };
+        let region = properties.get("rest.signing-region");
+        let region = region.map_or_else(|| region_in(properties), String::as_str);
+        let own = [
+            "rest.access-key-id",
+            "rest.secret-access-key",
+            "rest.session-token",
+        ];
+        let of_store = [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN];
+        let keys = keys_in(properties, own).or_else(|| keys_in(properties, of_store));
+        let keys = keys.map_or_else(|| self.aws(None, region), Ok)?;
+        Ok(AwsSigner::new(keys, region, service))
+    }
+}
+
+/// The library keeps only its own errors. The cause stays their source.
+fn in_catalog(error: DeliveryError) -> Error {
+    Error::new(ErrorKind::Unexpected, "cannot authenticate").with_source(error)
+}
+
+#[derive(Clone, Debug)]
+struct Signatures(AwsSigner);
+
+#[async_trait]
+impl AuthManager for Signatures {
+    async fn init_session(
+        &self,
+        _: &HttpClient,
+        _: &Properties,
+    ) -> iceberg::Result<Box<dyn AuthSession>> {
+        Ok(Box::new(self.clone()))
+    }
+
+    async fn catalog_session(
+        &self,
+        _: &HttpClient,
+        _: &Properties,
+    ) -> iceberg::Result<Arc<dyn AuthSession>> {
+        Ok(Arc::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl AuthSession for Signatures {
+    async fn authenticate(&self, request: &mut HttpRequest) -> iceberg::Result<()> {
+        let (method, url) = (request.method().clone(), request.url_str().to_owned());
+        let body = request.body().as_bytes().unwrap_or_default().to_vec();
+        let signed = self
+            .0
+            .sign(&method, &url, request.headers_mut(), &body)
+            .await;
+        signed.map_err(in_catalog)
+    }
+}
+
+#[async_trait]
+impl AuthManager for CatalogToken {
+    async fn init_session(
+        &self,
+        client: &HttpClient,
+        properties: &Properties,
+    ) -> iceberg::Result<Box<dyn AuthSession>> {
+        Ok(Box::new(OAuthSession::new(self, client, properties)))
+    }
+
+    async fn catalog_session(
+        &self,
+        client: &HttpClient,
+        properties: &Properties,
+    ) -> iceberg::Result<Arc<dyn AuthSession>> {
+        Ok(Arc::new(OAuthSession::new(self, client, properties)))
+    }
+}
+
+/// The client credentials flow of OAuth 2. The library's own session never replaces its first token.
+struct OAuthSession {
+    token: CatalogToken,
+    client: HttpClient,
+    properties: Properties,
+}
+
+impl OAuthSession {
+    fn new(token: &CatalogToken, client: &HttpClient, properties: &Properties) -> Self {
+        Self {
+            token: token.clone(),
+            client: client.without_auth_session(),
+            properties: properties.clone(),
+        }
+    }
+
+    fn property(&self, name: &str) -> Option<&str> {
+        let value = self.properties.get(name).map(|it| it.trim());
+        value.filter(|it| !it.is_empty())
+    }
+
+    async fn fetch(&self) -> Result<(String, Duration), DeliveryError> {
+        let mut form = HashMap::from([("grant_type", "client_credentials"), ("scope", "catalog")]);
+        let credential = self.property("credential").unwrap_or_default();
+        match credential.split_once(':') {
+            Some((id, secret)) => form.extend([("client_id", id), ("client_secret", secret)]),
+            None => form.extend([("client_secret", credential)]),
+        }
+        for name in ["scope", "audience", "resource"] {
+            form.extend(self.property(name).map(|value| (name, value)));
+        }
+        let mut headers = HeaderMap::new();
+        for (name, value) in &self.properties {
+            if let Some(Ok(header)) = name.strip_prefix("header.").map(HeaderName::try_from) {
+                headers.insert(header, sensitive_header(name, value)?);
+            }
+        }
+        let default = format!(
+            "{}/v1/oauth/tokens",
+            self.property("uri").unwrap_or_default()
+        );
+        let url = self.property("oauth2-server-uri").unwrap_or(&default);
+        let response = self.client.post_form(url, &headers, &form).await;
+        let response = response.map_err(|error| connection_failure(describe(&error)))?;
+        let status = response.status();
+        if !status.is_success() {
+            let message = format!("no OAuth token: {status}: {}", shorten(response.body()));
+            return Err(match status.as_u16() {
+                400 | 401 | 403 => wrong(format!("{message}: check credential and scope")),
+                _ => DeliveryError::Target(message),
+            });
+        }
+        let issued: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let token = issued["access_token"].as_str();
+        let token = token
+            .ok_or_else(|| DeliveryError::Target("the response has no OAuth token".to_owned()))?;
+        // Microsoft Entra sends the number as text.
+        let seconds = &issued["expires_in"];
+        let seconds = seconds.as_u64().or_else(|| seconds.as_str()?.parse().ok());
+        Ok((
+            token.to_owned(),
+            seconds.map_or(TOKEN_LIFETIME, Duration::from_secs),
+        ))
+    }
+}
+
+#[async_trait]
+impl AuthSession for OAuthSession {
+    async fn authenticate(&self, request: &mut HttpRequest) -> iceberg::Result<()> {
+        let token = self.token.0.get(self.fetch()).await;
+        // A manifest can have a token besides the credential.
+        let token = token.or_else(|error| self.property("token").map(str::to_owned).ok_or(error));
+        let value =
+            token.and_then(|token| sensitive_header("the OAuth token", &format!("Bearer {token}")));
+        request
+            .headers_mut()
+            .insert(AUTHORIZATION, value.map_err(in_catalog)?);
+        Ok(())
+    }
+}
+
+impl fmt::Debug for OAuthSession {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OAuthSession").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,80 @@
+//! How targets connect: Secrets, TLS, HTTP, AWS credentials, S3, Iceberg catalogs and PostgreSQL.
+//!
+//! Nothing here knows of records. Creating a client sends nothing, and fails only with [`DeliveryError::Configuration`].
+//!
+//! **Invariants:** no client follows a redirect, every request has a deadline, and no error shows the value of a Secret.
+
+mod aws;
+mod aws_identity;
+mod http;
+mod iceberg;
+mod postgres;
+mod postgres_url;
+mod renewing;
+mod s3;
+mod tls;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anabranch_crds::Secrets;
+use anabranch_crds::pipe::SecretKey;
+
+pub(crate) use self::aws::{AwsCredentials, AwsSigner, aws_endpoint, is_aws_region};
+use self::aws_identity::IdentitySource;
+pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
+pub(crate) use self::iceberg::CatalogToken;
+pub(crate) use self::postgres::{PostgresPool, is_row_error, postgres_failure, quote, quote_table};
+pub(crate) use self::s3::{S3Stores, s3_failure};
+pub(crate) use self::tls::connection_failure;
+use crate::targets::DeliveryError;
+
+/// What the connections of all pipes take from the process.
+#[derive(Debug)]
+pub struct Connections {
+    identity: Arc<IdentitySource>,
+}
+
+impl Connections {
+    /// Reads the environment variables that name the AWS identity of the process.
+    pub fn from_process() -> Self {
+        let identity = IdentitySource::discover(|name| std::env::var(name).ok());
+        Self {
+            identity: Arc::new(identity),
+        }
+    }
+}
+
+/// Creates the clients of one pipe.
+#[derive(Clone, Copy)]
+pub(crate) struct Connector<'a> {
+    secrets: &'a Secrets,
+    connections: &'a Connections,
+}
+
+impl<'a> Connector<'a> {
+    pub(crate) fn new(secrets: &'a Secrets, connections: &'a Connections) -> Self {
+        Self {
+            secrets,
+            connections,
+        }
+    }
+
+    pub(crate) fn secret(&self, key: &SecretKey) -> Result<&'a str, DeliveryError> {
+        self.entry(&key.name, &key.key)
+    }
+
+    fn entry(&self, name: &str, key: &str) -> Result<&'a str, DeliveryError> {
+        let value = self.entries(name)?.get(key).map(String::as_str);
+        value.ok_or_else(|| wrong(format!("the Secret {name} has no entry {key}: add it")))
+    }
+
+    fn entries(&self, name: &str) -> Result<&'a BTreeMap<String, String>, DeliveryError> {
+        let secret = self.secrets.get(name);
+        secret.ok_or_else(|| wrong(format!("the Secret {name} does not exist: create it")))
+    }
+}
+
+fn wrong(message: impl Into<String>) -> DeliveryError {
+    DeliveryError::Configuration(message.into())
+}

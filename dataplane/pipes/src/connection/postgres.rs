@@ -1,0 +1,211 @@
+//! A bounded pool of connections to PostgreSQL, or to a database with its protocol.
+//!
+//! Users of a connection prepare no named statement and set nothing outside a transaction, so a PgBouncer in transaction mode
+//! can be in between.
+
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anabranch_crds::pipe::{SecretKey, TargetTls};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+use tokio_postgres::config::SslMode as Negotiation;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Error};
+use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::postgres_url::{PostgresUrl, SslMode};
+use super::tls::TlsMaterial;
+use super::{Connector, connection_failure, wrong};
+use crate::targets::{DeliveryError, describe};
+
+/// For the handshake and the authentication, on top of `connect_timeout` for each host.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A connection that was not needed for so long is closed when the next one is taken.
+const IDLE_MAX: Duration = Duration::from_mins(1);
+
+pub(crate) struct PostgresPool {
+    url: PostgresUrl,
+    tls: TlsMaterial,
+    /// One for each connection that may be in use. A connection is opened only if none is idle.
+    permits: Semaphore,
+    /// The last one was used last.
+    idle: Mutex<Vec<(Connection, Instant)>>,
+}
+
+struct Connection {
+    client: Client,
+    /// Closes the socket even if a response is outstanding.
+    _task: AbortOnDropHandle<Result<(), Error>>,
+}
+
+impl Connector<'_> {
+    pub(crate) fn postgres(
+        &self,
+        url: &str,
+        password: Option<&SecretKey>,
+        tls: Option<&TargetTls>,
+    ) -> Result<PostgresPool, DeliveryError> {
+        let mut url = PostgresUrl::parse(url)?;
+        if let Some(key) = password {
+            url.config.password(self.secret(key)?);
+        }
+        // Whoever sets `tls` does not expect plain text.
+        if tls.is_some() && matches!(url.ssl_mode, SslMode::Allow | SslMode::Prefer) {
+            url.ssl_mode = SslMode::VerifyFull;
+        }
+        let tls = self.tls_material(tls)?;
+        url.tls(&tls)?;
+        Ok(PostgresPool {
+            permits: Semaphore::new(url.connections_max),
+            url,
+            tls,
+            idle: Mutex::default(),
+        })
+    }
+}
+
+impl PostgresPool {
+    /// Runs `work` on a connection. `limit` starts when one is free. After an error, no transaction stays open.
+    pub(crate) async fn with<T>(
+        &self,
+        limit: Duration,
+        work: impl AsyncFnOnce(&mut Client) -> Result<T, DeliveryError>,
+    ) -> Result<T, DeliveryError> {
+        // Each holder of a permit has a deadline.
+        let _permit = self.permits.acquire().await.expect("it is never closed");
+        let mut connection = match self.take_idle() {
+            Some(connection) => connection,
+            None => self.open().await?,
+        };
+        let result = timeout(limit, work(&mut connection.client)).await;
+        let result = result.map_err(|_| no_response(limit))?;
+        let is_reusable = match &result {
+            Ok(_) => true,
+            Err(DeliveryError::Record(_) | DeliveryError::Superseded) => {
+                let undone = connection.client.batch_execute("ROLLBACK");
+                matches!(timeout(HANDSHAKE_TIMEOUT, undone).await, Ok(Ok(())))
+            }
+            // The server may be a standby now, and a new connection finds the primary.
+            Err(_) => false,
+        };
+        if is_reusable {
+            self.idle().push((connection, Instant::now()));
+        }
+        result
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<(Connection, Instant)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn take_idle(&self) -> Option<Connection> {
+        let mut idle = self.idle();
+        idle.retain(|(it, since)| !it.client.is_closed() && since.elapsed() < IDLE_MAX);
+        idle.pop().map(|(connection, _)| connection)
+    }
+
+    /// Unlike libpq, `prefer` does not continue in plain text after a failed handshake: libpq might have completed it.
+    async fn open(&self) -> Result<Connection, DeliveryError> {
+        let (first, second) = match self.url.ssl_mode {
+            SslMode::Disable => (Negotiation::Disable, None),
+            SslMode::Allow => (Negotiation::Disable, Some(Negotiation::Require)),
+            SslMode::Prefer => (Negotiation::Prefer, Some(Negotiation::Disable)),
+            _ => (Negotiation::Require, None),
+        };
+        let tls = MakeRustlsConnect::new(self.url.tls(&self.tls)?);
+        let attempts = async {
+            match (self.connect(first, tls.clone()).await, second) {
+                // pg_hba.conf may have a line for the other kind of connection.
+                (Err(error), Some(second))
+                    if error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) =>
+                {
+                    self.connect(second, tls).await.map_err(|_| error)
+                }
+                (result, _) => result,
+            }
+        };
+        let config = &self.url.config;
+        let hosts = u32::try_from(config.get_hosts().len().max(1)).unwrap_or(u32::MAX);
+        let each = config.get_connect_timeout().copied().unwrap_or_default();
+        let limit = each.saturating_mul(hosts).saturating_add(HANDSHAKE_TIMEOUT);
+        let opened = timeout(limit, attempts)
+            .await
+            .map_err(|_| no_response(limit))?;
+        opened.map_err(|error| postgres_failure(&error))
+    }
+
+    async fn connect(
+        &self,
+        negotiation: Negotiation,
+        tls: MakeRustlsConnect,
+    ) -> Result<Connection, Error> {
+        let mut config = self.url.config.clone();
+        let (client, connection) = config.ssl_mode(negotiation).connect(tls).await?;
+        Ok(Connection {
+            client,
+            _task: AbortOnDropHandle::new(tokio::spawn(connection)),
+        })
+    }
+}
+
+impl fmt::Debug for PostgresPool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostgresPool").finish_non_exhaustive()
+    }
+}
+
+fn no_response(limit: Duration) -> DeliveryError {
+    DeliveryError::Target(format!(
+        "no response from the database within {} s",
+        limit.as_secs()
+    ))
+}
+
+/// Whether an error of a statement with rows is about one of them.
+/// Source: <https://www.postgresql.org/docs/current/errcodes-appendix.html>
+pub(crate) fn is_row_error(error: &Error) -> bool {
+    error.code().map(SqlState::code).is_some_and(|code| {
+        // 22: a value does not fit. 23: a constraint. 27, 44 and P0: a trigger or a view. 54000 and 54001: a value is too large
+        // for an index, or nested too deeply. 428C9: a value for an identity column.
+        let classes = ["22", "23", "27", "44", "P0", "54000", "54001", "428C9"];
+        classes.iter().any(|class| code.starts_with(class))
+    })
+}
+
+/// Classifies an error that is not about a row.
+pub(crate) fn postgres_failure(error: &Error) -> DeliveryError {
+    let Some(reason) = error.as_db_error() else {
+        let message = describe(error);
+        if message.contains("does not support TLS") || message.contains("invalid configuration") {
+            return wrong(format!("{message}: check the URL and the password"));
+        }
+        return connection_failure(message);
+    };
+    let message = match reason.detail() {
+        Some(detail) => format!("{}: {detail}", reason.message()),
+        None => reason.message().to_owned(),
+    };
+    let hint = match reason.code().code() {
+        "42P01" => "create it, with a column for each field",
+        "42P10" => "create a primary key or a unique index on the columns of upsert.key",
+        "42501" => "grant the permission",
+        "3D000" | "3F000" => "create it, or correct the name",
+        "28000" | "28P01" => "check the user, the password and sslmode",
+        code if code.starts_with("42") || code.starts_with("0A") => "check the table",
+        _ => return DeliveryError::Target(message),
+    };
+    wrong(format!("{message}: {hint}"))
+}
+
+pub(crate) fn quote(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Quotes a table, which may have a schema.
+pub(crate) fn quote_table(name: &str) -> String {
+    let parts: Vec<String> = name.split('.').map(quote).collect();
+    parts.join(".")
+}

@@ -1,0 +1,97 @@
+//! A token that expires, and is replaced in time.
+
+use std::fmt;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+use tracing::warn;
+
+use crate::targets::DeliveryError;
+
+/// A token that claims to last longer is replaced earlier.
+const LIFETIME_MAX: Duration = Duration::from_hours(12);
+
+pub(super) struct Renewing<T>(Mutex<Option<Current<T>>>);
+
+struct Current<T> {
+    token: T,
+    renew_at: Instant,
+    expires_at: Instant,
+}
+
+impl<T: Clone> Renewing<T> {
+    pub(super) fn new() -> Self {
+        Self(Mutex::new(None))
+    }
+
+    /// The current token. After half of its lifetime, one caller awaits `fetch`, which returns a new token and its lifetime.
+    /// While that fails, the old token serves until it expires.
+    pub(super) async fn get(
+        &self,
+        fetch: impl Future<Output = Result<(T, Duration), DeliveryError>>,
+    ) -> Result<T, DeliveryError> {
+        let mut current = self.0.lock().await;
+        let asked = Instant::now();
+        if let Some(current) = current.as_ref().filter(|it| asked < it.renew_at) {
+            return Ok(current.token.clone());
+        }
+        match fetch.await {
+            Ok((token, lifetime)) => {
+                let lifetime = lifetime.min(LIFETIME_MAX);
+                *current = Some(Current {
+                    token: token.clone(),
+                    renew_at: asked + lifetime / 2,
+                    expires_at: asked + lifetime,
+                });
+                Ok(token)
+            }
+            Err(error) => {
+                let now = Instant::now();
+                let Some(old) = current.as_mut().filter(|it| now < it.expires_at) else {
+                    return Err(error);
+                };
+                warn!(%error, "cannot renew a token, using the old one");
+                old.renew_at = now + (old.expires_at - now) / 4;
+                Ok(old.token.clone())
+            }
+        }
+    }
+
+    /// Makes the next call fetch a token.
+    pub(super) async fn renew_soon(&self) {
+        if let Some(current) = self.0.lock().await.as_mut() {
+            current.renew_at = Instant::now();
+        }
+    }
+}
+
+impl<T> fmt::Debug for Renewing<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Renewing").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_token_is_renewed_at_half_of_its_lifetime_and_outlasts_an_outage() {
+        let tokens = Renewing::new();
+        let issue = |token: u8| ready(Ok((token, Duration::from_secs(100))));
+        let down = || ready(Err(DeliveryError::Target("down".to_owned())));
+        let wait = |seconds| tokio::time::advance(Duration::from_secs(seconds));
+        assert_eq!(tokens.get(issue(1)).await, Ok(1));
+        wait(49).await;
+        assert_eq!(tokens.get(issue(2)).await, Ok(1));
+        wait(1).await;
+        assert_eq!(tokens.get(issue(2)).await, Ok(2));
+        wait(99).await;
+        assert_eq!(tokens.get(down()).await, Ok(2));
+        wait(1).await;
+        assert!(tokens.get(down()).await.is_err());
+    }
+}

@@ -1,0 +1,286 @@
+//! The columns of a table, the rows that records become, and the statements that write them. Pure.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use anabranch_crds::pipe::Mapping;
+
+use crate::batch::UserRecord;
+use crate::connection::quote;
+use crate::mapping::{Column, DataType, Mapper, Value};
+use crate::targets::DeliveryError;
+use crate::targets::upsert::Upsert;
+
+static VERSIONS: AtomicU64 = AtomicU64::new(0);
+
+/// A column that takes values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct TableColumn {
+    pub name: String,
+    pub sql_type: String,
+    /// For a domain, the type below it.
+    pub base_type: String,
+    /// Whether leaving the column out can give something else than NULL.
+    pub has_default: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Table {
+    /// Quoted.
+    name: String,
+    /// Unique in the process.
+    pub version: u64,
+    pub columns: Vec<TableColumn>,
+    mapper: Mapper,
+    key: Option<Key>,
+}
+
+#[derive(Debug)]
+struct Key {
+    /// Indexes of `columns`.
+    columns: Vec<usize>,
+    /// Reads only the key, which is all that a deletion needs.
+    mapper: Mapper,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    Insert,
+    Upsert,
+    Delete,
+}
+
+/// A record for one version of a table.
+#[derive(Clone, Debug)]
+pub(super) struct Row {
+    pub version: u64,
+    change: Change,
+    /// For each column, whether the record has a value.
+    has_value: Vec<bool>,
+    /// An object with the names of the columns.
+    json: Vec<u8>,
+    /// The values of the key, for an upsert.
+    key: Vec<u8>,
+    pub unmapped: Vec<Cow<'static, str>>,
+}
+
+/// SQL with one parameter, a JSON list of rows.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Statement {
+    pub sql: String,
+    pub rows: String,
+}
+
+impl Table {
+    pub(super) fn new(
+        name: &str,
+        columns: Vec<TableColumn>,
+        mapping: &Mapping,
+        upsert: Option<&Upsert>,
+    ) -> Result<Self, DeliveryError> {
+        let all = columns.iter().map(typed).collect();
+        let mapper = Mapper::for_database(all, mapping);
+        let key = upsert.map(|upsert| Key::new(&columns, &upsert.key, mapping));
+        Ok(Self {
+            name: name.to_owned(),
+            version: VERSIONS.fetch_add(1, Ordering::Relaxed),
+            mapper: mapper.map_err(|error| DeliveryError::Configuration(error.to_string()))?,
+            key: key.transpose()?,
+            columns,
+        })
+    }
+
+    pub(super) fn row(&self, record: &UserRecord, upsert: Option<&Upsert>) -> Result<Row, String> {
+        let mut row = Row {
+            version: self.version,
+            change: Change::Insert,
+            has_value: Vec::new(),
+            json: Vec::with_capacity(record.data.len()),
+            key: Vec::new(),
+            unmapped: Vec::new(),
+        };
+        if let Some(key) = &self.key {
+            let values = key.mapper.any_row(record).map_err(|it| it.to_string())?;
+            values.write_json(key.mapper.columns(), &mut row.key);
+            row.change = Change::Upsert;
+            if upsert.is_some_and(|upsert| upsert.is_deletion(record)) {
+                row.change = Change::Delete;
+                row.has_value = (0..self.columns.len())
+                    .map(|it| key.columns.contains(&it))
+                    .collect();
+                row.json = std::mem::take(&mut row.key);
+                return Ok(row);
+            }
+        }
+        let mapped = self.mapper.row(record).map_err(|it| it.to_string())?;
+        for (column, value) in self.columns.iter().zip(&mapped.values) {
+            if matches!(value, Value::Text(text) if text.contains('\0')) {
+                return Err(format!(
+                    "the value for the column {} has a NUL character, which PostgreSQL cannot store",
+                    column.name
+                ));
+            }
+        }
+        row.has_value = mapped
+            .values
+            .iter()
+            .map(|it| !matches!(it, Value::Missing))
+            .collect();
+        mapped.write_json(self.mapper.columns(), &mut row.json);
+        row.unmapped = mapped
+            .unmapped
+            .iter()
+            .map(|it| Cow::Owned(it.to_string()))
+            .collect();
+        Ok(row)
+    }
+
+    /// One statement for each run of rows that can share it, so the rows are written in their order.
+    pub(super) fn statements(&self, mut rows: &[&Row]) -> Vec<Statement> {
+        let mut statements = Vec::new();
+        while let Some(first) = rows.first() {
+            // A statement can update a row only once.
+            let mut keys = HashSet::new();
+            let run = rows.iter().take_while(|row| {
+                self.is_alike(first, row) && (row.change != Change::Upsert || keys.insert(&row.key))
+            });
+            let (run, rest) = rows.split_at(run.count());
+            let objects: Vec<&[u8]> = run.iter().map(|row| row.json.as_slice()).collect();
+            statements.push(Statement {
+                sql: self.sql(first.change, run),
+                rows: format!("[{}]", String::from_utf8_lossy(&objects.join(&b','))),
+            });
+            rows = rest;
+        }
+        statements
+    }
+
+    /// Says what happens to the rows, as in `insert it into "clicks" (page)`.
+    pub(super) fn describe(&self, rows: &[&Row]) -> String {
+        let verb = match rows.first().map(|row| row.change) {
+            Some(Change::Upsert) => "upsert it into",
+            Some(Change::Delete) => "delete its key from",
+            _ => "insert it into",
+        };
+        let mut names: Vec<&str> = self.used(rows).map(|(_, it)| it.name.as_str()).collect();
+        names.sort_unstable();
+        format!("{verb} {} ({})", self.name, names.join(", "))
+    }
+
+    /// A missing value is NULL in a statement that names its column. That is wrong for a default, and for an update.
+    fn is_alike(&self, one: &Row, other: &Row) -> bool {
+        let mut columns = self
+            .columns
+            .iter()
+            .zip(one.has_value.iter().zip(&other.has_value));
+        one.change == other.change
+            && columns.all(|(column, (a, b))| {
+                a == b || (one.change == Change::Insert && !column.has_default)
+            })
+    }
+
+    fn used(&self, rows: &[&Row]) -> impl Iterator<Item = (usize, &TableColumn)> {
+        let columns = self.columns.iter().enumerate();
+        columns.filter(|(index, _)| rows.iter().any(|row| row.has_value[*index]))
+    }
+
+    fn sql(&self, change: Change, rows: &[&Row]) -> String {
+        let table = &self.name;
+        let key = self.key.as_ref().map_or(&[][..], |key| &key.columns);
+        let (mut names, mut types, mut keys, mut updates) = (vec![], vec![], vec![], vec![]);
+        for (index, column) in self.used(rows) {
+            let name = quote(&column.name);
+            types.push(format!("{name} {}", column.sql_type));
+            if key.contains(&index) {
+                keys.push(name.clone());
+            } else {
+                updates.push(format!("{name} = excluded.{name}"));
+            }
+            names.push(name);
+        }
+        let names = names.join(", ");
+        // Unlike `json_populate_recordset`, it gives no NULL to the other columns, which a domain can forbid.
+        let source = format!(
+            "json_to_recordset($1::json) AS given ({})",
+            types.join(", ")
+        );
+        match change {
+            Change::Insert => format!("INSERT INTO {table} ({names}) SELECT {names} FROM {source}"),
+            Change::Upsert => {
+                let action = if updates.is_empty() {
+                    "NOTHING".to_owned()
+                } else {
+                    format!("UPDATE SET {}", updates.join(", "))
+                };
+                format!(
+                    "INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE SELECT {names} FROM {source} ON CONFLICT ({}) DO {action}",
+                    keys.join(", ")
+                )
+            }
+            Change::Delete => {
+                let equal: Vec<String> = keys
+                    .iter()
+                    .map(|name| format!("stored.{name} = given.{name}"))
+                    .collect();
+                format!(
+                    "DELETE FROM {table} AS stored USING {source} WHERE {}",
+                    equal.join(" AND ")
+                )
+            }
+        }
+    }
+}
+
+impl Row {
+    pub(super) fn memory_bytes(&self) -> usize {
+        let names = self.unmapped.iter().map(|it| size_of_val(it) + it.len());
+        size_of::<Self>()
+            + self.has_value.len()
+            + self.json.capacity()
+            + self.key.capacity()
+            + names.sum::<usize>()
+    }
+}
+
+impl Key {
+    fn new(
+        all: &[TableColumn],
+        names: &[String],
+        mapping: &Mapping,
+    ) -> Result<Self, DeliveryError> {
+        let find = |name: &str| {
+            let exact = all.iter().position(|it| it.name == name);
+            exact.or_else(|| {
+                all.iter()
+                    .position(|it| it.name.to_lowercase() == name.to_lowercase())
+            })
+        };
+        let columns = names.iter().map(|name| {
+            let message = || {
+                format!(
+                    "upsert.key names the column {name}, which does not exist: correct the name"
+                )
+            };
+            find(name).ok_or_else(|| DeliveryError::Configuration(message()))
+        });
+        let mut columns = columns.collect::<Result<Vec<_>, _>>()?;
+        columns.sort_unstable();
+        columns.dedup();
+        let mut mapping = mapping.clone();
+        mapping.retain(|name, _| find(name).is_some_and(|index| columns.contains(&index)));
+        let required = columns.iter().map(|index| Column {
+            is_required: true,
+            ..typed(&all[*index])
+        });
+        let mapper = Mapper::for_database(required.collect(), &mapping);
+        Ok(Self {
+            mapper: mapper.map_err(|error| DeliveryError::Configuration(error.to_string()))?,
+            columns,
+        })
+    }
+}
+
+fn typed(column: &TableColumn) -> Column {
+    Column::optional(&column.name, DataType::of_sql(&column.base_type))
+}

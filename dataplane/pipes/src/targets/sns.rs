@@ -1,0 +1,200 @@
+//! Publishes each record to a topic of Amazon SNS.
+//!
+//! Source: <https://docs.aws.amazon.com/sns/latest/api/API_Publish.html>
+
+use anabranch_crds::{pipe, refusal};
+use async_trait::async_trait;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+
+use super::one_by_one::{CAPABILITIES, TIMEOUT, send_each};
+use super::request_id::request_id;
+use super::{Capabilities, DeliveryError, Target};
+use crate::batch::{Batch, UserRecord};
+use crate::connection::{AwsSigner, Connector, HttpEndpoint, HttpResponse, aws_endpoint};
+
+/// The length of a message group ID.
+const GROUP_LENGTH_MAX: usize = 128;
+
+#[derive(Debug)]
+pub(crate) struct SnsTarget {
+    endpoint: HttpEndpoint,
+    topic: String,
+    subject: Option<String>,
+}
+
+/// The parts of `PublishResponse` and of `ErrorResponse`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Answer {
+    publish_result: Published,
+    error: Problem,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Published {
+    message_id: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Problem {
+    code: String,
+    message: String,
+}
+
+impl SnsTarget {
+    pub(crate) fn new(
+        sns: &pipe::SnsTarget,
+        connector: Connector<'_>,
+    ) -> Result<Self, DeliveryError> {
+        let region = sns.region();
+        let region =
+            region.ok_or_else(|| DeliveryError::Configuration(refusal::TOPIC_ARN.to_owned()))?;
+        let url = sns
+            .endpoint
+            .clone()
+            .unwrap_or_else(|| aws_endpoint("sns", region));
+        let credentials = connector.aws(sns.credentials.as_deref(), region)?;
+        let endpoint = connector.endpoint(&url, &[], sns.tls.as_ref())?;
+        Ok(Self {
+            endpoint: endpoint.signed_by(AwsSigner::new(credentials, region, "sns")),
+            topic: sns.topic_arn.clone(),
+            subject: sns.subject.clone(),
+        })
+    }
+
+    async fn publish(&self, one: Batch<'_>) -> Result<(), DeliveryError> {
+        let mut headers = HeaderMap::new();
+        let form = HeaderValue::from_static("application/x-www-form-urlencoded; charset=utf-8");
+        headers.insert(CONTENT_TYPE, form);
+        let body = self.form(&one).map_err(DeliveryError::rejected)?;
+        confirm(&self.endpoint.post(headers, body.into(), TIMEOUT).await?)
+    }
+
+    fn form(&self, one: &Batch<'_>) -> Result<String, String> {
+        let record = &one.records[0];
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        form.append_pair("Action", "Publish")
+            .append_pair("Version", "2010-03-31")
+            .append_pair("TopicArn", &self.topic)
+            .append_pair("Message", message(record)?);
+        if let Some(subject) = &self.subject {
+            form.append_pair("Subject", subject);
+        }
+        if self.topic.rsplit_once('.').is_some_and(|it| it.1 == "fifo") {
+            form.append_pair("MessageGroupId", &message_group(record))
+                .append_pair("MessageDeduplicationId", &request_id(one));
+        }
+        Ok(form.finish())
+    }
+}
+
+#[async_trait]
+impl Target for SnsTarget {
+    fn capabilities(&self) -> Capabilities {
+        CAPABILITIES
+    }
+
+    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+        message(record).map(drop)
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        send_each(batch, |one| self.publish(one)).await
+    }
+
+    async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
+        Ok(format!("publish it to {}", self.topic))
+    }
+}
+
+fn message(record: &UserRecord) -> Result<&str, String> {
+    let text = std::str::from_utf8(record.data.as_ref()).ok();
+    let text = text.filter(|text| !text.is_empty());
+    text.ok_or_else(|| "a message of SNS must be text in UTF-8, and not empty".to_owned())
+}
+
+/// The partition key, or its hash if SNS does not allow it.
+fn message_group(record: &UserRecord) -> String {
+    let key = record.partition_key.as_deref().unwrap_or(&record.shard);
+    if (1..=GROUP_LENGTH_MAX).contains(&key.len()) && key.bytes().all(|it| it.is_ascii_graphic()) {
+        return key.to_owned();
+    }
+    hex::encode(digest(&SHA256, key.as_bytes()))
+}
+
+fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
+    let answer = quick_xml::de::from_str::<Answer>(&String::from_utf8_lossy(&response.body));
+    let Answer {
+        publish_result,
+        error,
+    } = answer.unwrap_or_default();
+    if response.status.is_success() && !publish_result.message_id.is_empty() {
+        return Ok(());
+    }
+    if error.code.is_empty() {
+        return Err(match response.failure() {
+            // SNS has not seen the request.
+            DeliveryError::Record(_) if response.status != 413 => {
+                DeliveryError::Target(response.summary())
+            }
+            failure => failure,
+        });
+    }
+    let reason = format!("{}: {}", error.code, error.message);
+    let text = error.message.to_lowercase();
+    // One code serves for all parameters, and only the text says which is meant.
+    let is_about_message = text.contains("message") && !text.contains("topic");
+    Err(match error.code.as_str() {
+        "InvalidParameter" | "InvalidParameterValue" | "ParameterValueInvalid"
+            if is_about_message =>
+        {
+            DeliveryError::rejected(reason)
+        }
+        code if code.contains("Throttl")
+            || code.contains("Expired")
+            || response.status.is_server_error() =>
+        {
+            DeliveryError::Target(reason)
+        }
+        _ => DeliveryError::Configuration(format!(
+            "{reason}: check topicArn, subject and the credentials"
+        )),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_message_id_confirms_and_only_a_bad_message_blames_the_record() {
+        let published = "<PublishResponse><PublishResult><MessageId>1</MessageId></PublishResult></PublishResponse>";
+        assert_eq!(confirm(&HttpResponse::of(200, published)), Ok(()));
+        assert!(matches!(
+            confirm(&HttpResponse::of(200, "ok")),
+            Err(DeliveryError::Target(_))
+        ));
+        let error = |code: &str, message: &str| {
+            let body = format!(
+                "<ErrorResponse><Error><Code>{code}</Code><Message>{message}</Message></Error></ErrorResponse>"
+            );
+            confirm(&HttpResponse::of(400, &body)).expect_err("an error")
+        };
+        assert!(matches!(
+            error("InvalidParameter", "Invalid parameter: Message too long"),
+            DeliveryError::Record(_)
+        ));
+        assert!(matches!(
+            error("InvalidParameter", "Invalid parameter: Subject"),
+            DeliveryError::Configuration(_)
+        ));
+        assert!(matches!(
+            error("Throttling", "Rate exceeded"),
+            DeliveryError::Target(_)
+        ));
+    }
+}

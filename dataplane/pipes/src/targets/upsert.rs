@@ -1,0 +1,32 @@
+//! `upsert` of a target: the key, and which records delete it.
+
+use anabranch_crds::pipe;
+
+use super::DeliveryError;
+use crate::batch::UserRecord;
+use crate::filter::Filter;
+
+#[derive(Debug)]
+pub(super) struct Upsert {
+    pub key: Vec<String>,
+    deletions: Filter,
+}
+
+impl Upsert {
+    pub(super) fn new(settings: &pipe::Upsert) -> Result<Self, DeliveryError> {
+        let deletions = Filter::parse(&settings.delete_when);
+        let wrong = |reason| DeliveryError::Configuration(format!("upsert.deleteWhen: {reason}"));
+        Ok(Self {
+            key: settings.key.clone(),
+            deletions: deletions.map_err(wrong)?,
+        })
+    }
+
+    pub(super) fn is_deletion(&self, record: &UserRecord) -> bool {
+        // A filter without patterns matches everything.
+        !self.deletions.is_empty()
+            && record
+                .json()
+                .is_ok_and(|it| self.deletions.matches_json(it))
+    }
+}

@@ -40,6 +40,8 @@ pub struct DesiredPipe {
     pub retry: RetryPolicy,
     /// The stream for records that are given up.
     pub failure_stream: Option<String>,
+    /// The bucket for them, in place of a stream.
+    pub failure_bucket: Option<S3Location>,
     /// The function that changes the records before they are sent.
     pub transform: Option<FunctionTarget>,
     /// The columns that do not take the field with their name.
@@ -97,9 +99,8 @@ impl DesiredPipe {
         let is_stream = is_stream_name(&spec.stream);
         check(is_stream, "spec.stream", refusal::PIPE_STREAM)?;
         check(is_position(&spec.from), "spec.from", refusal::PIPE_FROM)?;
-        let failure_stream = spec.on_failure.as_ref().map(|it| it.stream.clone());
-        let is_stream = failure_stream.as_deref().is_none_or(is_stream_name);
-        check(is_stream, "spec.onFailure.stream", refusal::PIPE_STREAM)?;
+        check_on_failure(spec)?;
+        let on_failure = spec.on_failure.as_ref();
         let target = target(&spec.to)?;
         check_parallelism(spec.parallelism, &target)?;
         check_mapping(spec, &target)?;
@@ -122,7 +123,8 @@ impl DesiredPipe {
             batch: batch_limits(spec, &target)?,
             parallelism: spec.parallelism as usize,
             retry: retry_policy(spec)?,
-            failure_stream,
+            failure_stream: on_failure.and_then(|it| it.stream.clone()),
+            failure_bucket: on_failure.and_then(|it| it.s3.clone()),
             transform: spec.transform.clone(),
             mapping: spec.mapping.clone(),
             target,
@@ -151,7 +153,9 @@ pub fn function_object_name(pipe: &str) -> String {
 impl DesiredPipe {
     /// The names of the Secrets that a worker reads for the pipe. The admission policy of the chart checks the same fields.
     pub fn secret_names(&self) -> Vec<&str> {
-        self.target.secret_names()
+        let mut names = self.target.secret_names();
+        names.extend(self.failure_bucket.iter().flat_map(S3Location::secret_names));
+        names
     }
 }
 
@@ -334,6 +338,22 @@ fn check_target(target: &Target) -> Result<(), InvalidSpec> {
         }
     }
     Ok(())
+}
+
+fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
+    let Some(destination) = &spec.on_failure else {
+        return Ok(());
+    };
+    let is_one = destination.stream.is_some() != destination.s3.is_some();
+    check(is_one, "spec.onFailure", refusal::FAILURE_DESTINATION)?;
+    let (stream, path) = (destination.stream.as_deref(), "spec.onFailure.stream");
+    let is_stream = stream.is_none_or(is_stream_name);
+    check(is_stream, path, refusal::PIPE_STREAM)?;
+    let is_other = stream != Some(&spec.stream);
+    check(is_other, path, refusal::FAILURES_INTO_SOURCE)?;
+    let endpoint = destination.s3.as_ref().and_then(|it| it.endpoint.as_ref());
+    let is_url = endpoint.is_none_or(|it| it.starts_with("http://") || it.starts_with("https://"));
+    check(is_url, "spec.onFailure.s3.endpoint", refusal::TARGET_URL)
 }
 
 fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {

@@ -1,6 +1,7 @@
 //! The client: encodes, signs and sends a request, decodes the response, and retries where that is safe.
 
 use std::sync::{PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_wire::service::OWN_TARGET_PREFIX;
@@ -123,9 +124,20 @@ impl Kinesis {
             Scheme::Http => None,
             Scheme::Https => Some(trust::tls_config(None)?),
         };
+        Ok(Self::with_tls(endpoint, tls, region, credentials))
+    }
+
+    /// As [`Kinesis::connect`], with the TLS settings for an endpoint with `https`.
+    pub fn with_tls(
+        endpoint: Endpoint,
+        tls: Option<Arc<rustls::ClientConfig>>,
+        region: &str,
+        credentials: Credentials,
+    ) -> Self {
+        let tls = tls.filter(|_| endpoint.scheme() == Scheme::Https);
         let connections = Connections::new(endpoint, tls, Protocol::Http1);
         let signer = Signer::new(credentials.into(), Scope::kinesis(region));
-        Ok(Self::new(connections, signer, Codec::Cbor, TIMEOUT))
+        Self::new(connections, signer, Codec::Cbor, TIMEOUT)
     }
 
     /// Repeats calls whose credentials are rejected, because [`Kinesis::replace_credentials`] may be about to happen.
@@ -203,15 +215,17 @@ impl Kinesis {
     /// Calls `SubscribeToShard` and returns the open event stream.
     pub async fn subscribe<I: Serialize>(&self, input: &I) -> Result<Subscription, CallError> {
         let operation = Action::SubscribeToShard.into();
-        let (response, sender) = self
-            .open(operation, anabranch_wire::encode_request(self.codec, input))
-            .await?;
-        if response.status().is_success() {
-            // The subscription owns the connection, which does not return to the pool.
-            return Ok(Subscription::new(response.into_body(), sender, self.codec));
-        }
-        let (head, body) = self.read(operation, response, sender).await?;
-        Err(self.service_error(operation, &head, &body))
+        let body = anabranch_wire::encode_request(self.codec, input);
+        let opening = async {
+            let (response, sender) = self.open(operation, body).await?;
+            if response.status().is_success() {
+                // The subscription owns the connection, which does not return to the pool.
+                return Ok(Subscription::new(response.into_body(), sender, self.codec));
+            }
+            let (head, body) = self.read(operation, response, sender).await?;
+            Err(self.service_error(operation, &head, &body))
+        };
+        self.with_deadline(operation, opening).await
     }
 
     async fn send_with_retries<I: Serialize>(
@@ -261,6 +275,14 @@ impl Kinesis {
                 Err(self.service_error(operation, &head, &body))
             }
         };
+        self.with_deadline(operation, exchange).await
+    }
+
+    async fn with_deadline<T>(
+        &self,
+        operation: Operation,
+        exchange: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
         let timed_out = |_| CallError::TimedOut {
             action: operation.name,
             after: self.timeout,

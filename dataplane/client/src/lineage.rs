@@ -4,8 +4,9 @@
 //! the records of a partition key in order, a reader finishes all parents of a shard before it starts the shard.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
-use anabranch_wire::shapes::{ChildShard, Shard};
+use anabranch_wire::shapes::{ChildShard, HashKeyRange, Shard};
 
 /// The parents of a shard that are in `known`: one after a split, two after a merge, none if they have expired.
 pub(crate) fn parents<'a>(shard: &'a Shard, known: &BTreeSet<&str>) -> Vec<&'a str> {
@@ -33,6 +34,8 @@ pub struct ReadOrder {
     finished: BTreeSet<String>,
     /// Shards that wait for their parents, with these parents.
     waiting: BTreeMap<String, BTreeSet<String>>,
+    /// The hash keys of the shards that are started or wait, and are not finished.
+    unfinished: BTreeMap<String, RangeInclusive<u128>>,
 }
 
 impl ReadOrder {
@@ -44,7 +47,7 @@ impl ReadOrder {
                 .into_iter()
                 .map(str::to_owned)
                 .collect();
-            self.add(&shard.shard_id, parents);
+            self.add(&shard.shard_id, parents, &shard.hash_key_range);
         }
         self.take_ready()
     }
@@ -52,15 +55,10 @@ impl ReadOrder {
     /// Records that `shard` has been read to its end and adds its children. Returns the shards that can be read now.
     pub fn finish(&mut self, shard: &str, children: &[ChildShard]) -> Vec<String> {
         self.finished.insert(shard.to_owned());
+        self.unfinished.remove(shard);
         for child in children {
-            // Only wait for parents that this reader reads.
-            let parents = child
-                .parent_shards
-                .iter()
-                .filter(|parent| self.contains(parent))
-                .cloned()
-                .collect();
-            self.add(&child.shard_id, parents);
+            let parents = child.parent_shards.iter().cloned().collect();
+            self.add(&child.shard_id, parents, &child.hash_key_range);
         }
         self.take_ready()
     }
@@ -69,19 +67,39 @@ impl ReadOrder {
         self.started.contains(shard) || self.waiting.contains_key(shard)
     }
 
-    fn add(&mut self, shard: &str, parents: BTreeSet<String>) {
-        if !self.started.contains(shard) {
-            self.waiting.insert(shard.to_owned(), parents);
+    fn add(&mut self, shard: &str, parents: BTreeSet<String>, keys: &HashKeyRange) {
+        if self.started.contains(shard) {
+            return;
+        }
+        self.waiting.insert(shard.to_owned(), parents);
+        let ends = (keys.starting_hash_key.parse(), keys.ending_hash_key.parse());
+        if let (Ok(first), Ok(last)) = ends {
+            self.unfinished.insert(shard.to_owned(), first..=last);
         }
     }
 
+    /// An unknown parent has expired, is not read by this reader, or is the child of a shard that is not finished. Only in
+    /// the last case, an older shard with some of the same hash keys is left.
+    fn is_ready(&self, shard: &str, parents: &BTreeSet<String>) -> bool {
+        let mut left = parents.difference(&self.finished).peekable();
+        if left.peek().is_none() {
+            return true;
+        }
+        if left.any(|parent| self.contains(parent)) {
+            return false;
+        }
+        self.unfinished.get(shard).is_none_or(|keys| {
+            let unfinished = self.unfinished.iter();
+            let mut older = unfinished.take_while(|(other, _)| other.as_str() < shard);
+            older.all(|(_, other)| other.end() < keys.start() || keys.end() < other.start())
+        })
+    }
+
     fn take_ready(&mut self) -> Vec<String> {
-        let finished = &self.finished;
-        let is_ready = |parents: &BTreeSet<String>| parents.is_subset(finished);
         let ready: Vec<String> = self
             .waiting
             .iter()
-            .filter(|(_, parents)| is_ready(parents))
+            .filter(|(shard, parents)| self.is_ready(shard, parents))
             .map(|(shard, _)| shard.clone())
             .collect();
         for shard in &ready {

@@ -1,6 +1,6 @@
 //! Shards before and after splits and merges.
 
-use anabranch_wire::shapes::SequenceNumberRange;
+use anabranch_wire::shapes::{HashKeyRange, SequenceNumberRange};
 
 use crate::lineage::*;
 
@@ -97,4 +97,30 @@ fn a_shard_does_not_wait_for_a_parent_that_is_not_read() {
     let mut order = ReadOrder::default();
     assert_eq!(order.start(&[shard("5", &["9"])]), ["5"]);
     assert_eq!(order.finish("5", &[child("6", &["5", "4"])]), ["6"]);
+}
+
+#[test]
+fn a_merged_shard_waits_for_a_parent_that_is_not_known_yet() {
+    let keys = |first: u32, last: u32| HashKeyRange {
+        starting_hash_key: first.to_string(),
+        ending_hash_key: last.to_string(),
+    };
+    let root = |id, hash_key_range| Shard {
+        hash_key_range,
+        ..shard(id, &[])
+    };
+    let child = |id, parents: &[&str], hash_key_range| ChildShard {
+        hash_key_range,
+        ..child(id, parents)
+    };
+    // From two shards to three: both are split, and the middle parts are merged.
+    let mut order = ReadOrder::default();
+    order.start(&[root("0", keys(0, 2)), root("1", keys(3, 5))]);
+    let of_first = [child("2", &["0"], keys(0, 1)), child("3", &["0"], keys(2, 2))];
+    let of_second = [child("4", &["1"], keys(3, 3)), child("5", &["1"], keys(4, 5))];
+    let merged = [child("6", &["3", "4"], keys(2, 3))];
+    assert_eq!(order.finish("0", &of_first), ["2", "3"]);
+    assert_eq!(order.finish("3", &merged), Vec::<String>::new());
+    assert_eq!(order.finish("1", &of_second), ["4", "5"]);
+    assert_eq!(order.finish("4", &merged), ["6"]);
 }

@@ -1,16 +1,22 @@
 //! An open `SubscribeToShard` response: decodes the event stream into events.
 
+use std::time::Duration;
+
 use anabranch_wire::Codec;
 use anabranch_wire::event_stream::{FrameDecoder, Message};
 use anabranch_wire::shapes::SubscribeToShardEvent;
 use bytes::BytesMut;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use tokio::time::timeout;
 
 use crate::connection::Sender;
 
 /// The longest accepted frame. An event holds at most as much data as a `GetRecords` response.
 const FRAME_BYTES_MAX: u32 = 32 << 20;
+
+/// A server sends an event at least every five seconds. After this time without a byte, the connection counts as lost.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// An open `SubscribeToShard` response.
 #[derive(Debug)]
@@ -27,7 +33,7 @@ pub struct Subscription {
 /// Why a subscription ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SubscriptionEnd {
-    /// The server closed it, usually after five minutes. Subscribe again after the last event's
+    /// The server closed it, usually after five minutes, or the connection is lost. Subscribe again after the last event's
     /// `continuation_sequence_number`.
     Closed,
     /// The server sent an error.
@@ -64,15 +70,15 @@ impl Subscription {
     }
 
     async fn receive(&mut self) -> Result<(), SubscriptionEnd> {
-        match self.body.frame().await {
-            Some(Ok(frame)) => {
+        match timeout(SILENCE_MAX, self.body.frame()).await {
+            Ok(Some(Ok(frame))) => {
                 if let Some(bytes) = frame.data_ref() {
                     self.received.extend_from_slice(bytes);
                 }
                 Ok(())
             }
             // A lost connection needs the same reaction as a closed one: the caller subscribes again.
-            Some(Err(_)) | None => Err(SubscriptionEnd::Closed),
+            Ok(Some(Err(_)) | None) | Err(_) => Err(SubscriptionEnd::Closed),
         }
     }
 

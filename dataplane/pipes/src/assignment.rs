@@ -1,38 +1,121 @@
 //! Decides which worker runs which pipe. Pure: all workers of a group come to the same result.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anabranch_wire::pipe_state::PipeLease;
+use serde_json::Value;
+
+/// How often a worker shows that it runs, and looks at the others.
+pub(crate) const BEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// A worker is lost if its time does not change for this long.
+pub(crate) const LOST_AFTER: Duration = Duration::from_secs(10);
+/// Then its entry is removed.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+
+/// What each worker last showed, and for how long that was seen unchanged. The keys are `GROUP/WORKER`.
+#[derive(Debug, Default)]
+pub(crate) struct Liveness(BTreeMap<String, (Value, Duration)>);
+
+/// The workers that run.
+#[derive(Debug, Default)]
+pub(crate) struct Workers {
+    /// Those with the same pipes as this one, which is among them.
+    pub group: BTreeSet<String>,
+    pub all: BTreeSet<String>,
+}
+
+impl Liveness {
+    /// Takes the entries of the workers, `elapsed` after the last time.
+    pub(crate) fn observe(&mut self, beats: &BTreeMap<String, Value>, elapsed: Duration) {
+        // While the server was unavailable, the others could not show anything either.
+        let elapsed = elapsed.min(BEAT_INTERVAL * 2);
+        let seen = beats.iter().map(|(worker, beat)| {
+            let before = self.0.get(worker).filter(|(before, _)| before == beat);
+            let silence = before.map_or(Duration::ZERO, |(_, silence)| *silence + elapsed);
+            (worker.clone(), (beat.clone(), silence))
+        });
+        self.0 = seen.collect();
+    }
+
+    pub(crate) fn workers(&self, group: &str) -> Workers {
+        let mut workers = Workers::default();
+        let live = self.0.iter().filter(|(_, (_, it))| *it < LOST_AFTER);
+        for (its_group, id) in live.filter_map(|(key, _)| key.split_once('/')) {
+            workers.all.insert(id.to_owned());
+            if its_group == group {
+                workers.group.insert(id.to_owned());
+            }
+        }
+        workers
+    }
+
+    /// The entries of workers that were killed.
+    pub(crate) fn forgotten(&self) -> impl Iterator<Item = (&String, &Value)> {
+        let silent = self.0.iter().filter(|(_, (_, it))| *it >= FORGOTTEN_AFTER);
+        silent.map(|(key, (beat, _))| (key, beat))
+    }
+}
 
 /// What a worker changes about its pipes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
     /// Pipes whose lease it takes.
     pub take: Vec<String>,
-    /// Pipes that it stops, because another worker shall run them.
+    /// Pipes whose lease it has, and keeps.
+    pub keep: Vec<String>,
+    /// Pipes that it stops, because they are removed or another worker shall run them.
     pub release: Vec<String>,
 }
 
-/// `pipes` are those that the group runs, and `workers` its running workers, `me` included.
-pub(crate) fn assign<'a>(
+/// `pipes` are those that the group runs. A running worker of another group keeps its pipes.
+pub(crate) fn assign(
     me: &str,
-    pipes: impl IntoIterator<Item = &'a str>,
+    pipes: &BTreeSet<&str>,
     leases: &BTreeMap<String, PipeLease>,
-    workers: &BTreeSet<String>,
+    workers: &Workers,
 ) -> Changes {
     let mut changes = Changes::default();
-    for pipe in pipes {
-        let owner = leases.get(pipe).and_then(|lease| lease.owner.as_deref());
-        let is_mine = preferred(pipe, workers).is_none_or(|worker| worker == me);
-        if owner == Some(me) {
-            if !is_mine {
-                changes.release.push(pipe.to_owned());
-            }
-        } else if is_mine && owner.is_none_or(|owner| !workers.contains(owner)) {
-            changes.take.push(pipe.to_owned());
+    let is_mine = |pipe: &str| {
+        pipes.contains(pipe) && preferred(pipe, &workers.group).is_none_or(|worker| worker == me)
+    };
+    let owner = |pipe: &str| leases.get(pipe).and_then(|lease| lease.owner.as_deref());
+    for pipe in leases.keys().filter(|pipe| owner(pipe) == Some(me)) {
+        if is_mine(pipe) {
+            changes.keep.push(pipe.clone());
+        } else {
+            changes.release.push(pipe.clone());
         }
     }
+    let is_free = |pipe: &str| owner(pipe).is_none_or(|it| it != me && !workers.all.contains(it));
+    let free = pipes.iter().filter(|pipe| is_free(pipe) && is_mine(pipe));
+    changes.take = free.map(|pipe| (*pipe).to_owned()).collect();
     changes
+}
+
+/// The lease with which `me` runs a pipe whose manifest says `from`. `now` is in milliseconds since 1970.
+pub(crate) fn next_lease(me: &str, from: &str, before: Option<&PipeLease>, now: i64) -> PipeLease {
+    let owner = Some(me.to_owned());
+    match before {
+        Some(before) if before.from == from => PipeLease {
+            owner,
+            epoch: before.epoch.wrapping_add(1),
+            ..before.clone()
+        },
+        before => PipeLease {
+            owner,
+            epoch: before.map_or(0, |before| before.epoch.wrapping_add(1)),
+            // A target may still have the checkpoints of a deleted pipe with the same name.
+            generation: before.map_or(now.unsigned_abs(), |it| it.generation.wrapping_add(1)),
+            from: from.to_owned(),
+            // `Latest` must stay the same moment after a restart.
+            start: match from {
+                "Latest" => anabranch_client::rfc3339(anabranch_wire::Timestamp(now)),
+                from => from.to_owned(),
+            },
+            unknown: before.map(|it| it.unknown.clone()).unwrap_or_default(),
+        },
+    }
 }
 
 /// Rendezvous hashing: if a worker comes or goes, only its own pipes move.
@@ -65,7 +148,12 @@ mod tests {
         let mut moves = 0;
         for _ in 0..5 {
             for me in workers {
-                let changes = assign(me, pipes.iter().map(String::as_str), leases, workers);
+                let pipes = pipes.iter().map(String::as_str).collect();
+                let workers = Workers {
+                    group: workers.clone(),
+                    all: workers.clone(),
+                };
+                let changes = assign(me, &pipes, leases, &workers);
                 let released = changes.release.iter().map(|pipe| (pipe, None));
                 let taken = changes.take.iter().map(|pipe| (pipe, Some(me.clone())));
                 for (pipe, owner) in released.chain(taken) {
@@ -106,5 +194,26 @@ mod tests {
         assert_eq!(count(&leases, "worker-2"), 0);
         workers.insert("worker-2".to_owned());
         assert_eq!(settle(&pipes, &mut leases, &workers), lost);
+    }
+
+    #[test]
+    fn a_worker_of_another_group_keeps_its_pipe_until_it_is_lost() {
+        let leases = BTreeMap::from([("p".to_owned(), next_lease("old", "Latest", None, 0))]);
+        let mut liveness = Liveness::default();
+        let mut look = |beat: u32, seconds: u64| {
+            let beats = [
+                ("p/old".to_owned(), 0.into()),
+                ("p,q/new".to_owned(), beat.into()),
+            ];
+            liveness.observe(&beats.into(), Duration::from_secs(seconds));
+            let changes = assign("new", &["p"].into(), &leases, &liveness.workers("p,q"));
+            (changes.take.len(), liveness.forgotten().count())
+        };
+        assert_eq!(look(0, 3), (0, 0));
+        // An outage of the server.
+        assert_eq!(look(1, 600), (0, 0));
+        assert_eq!(look(2, 3), (0, 0));
+        assert_eq!(look(3, 3), (1, 0));
+        assert_eq!((4..10).map(|beat| look(beat, 3)).last(), Some((1, 1)));
     }
 }

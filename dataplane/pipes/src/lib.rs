@@ -19,6 +19,9 @@
 mod assignment;
 mod batch;
 mod configured;
+mod decode;
+mod connection;
+mod dead_letters;
 mod engine;
 mod environment;
 mod files;
@@ -27,19 +30,22 @@ mod function;
 #[cfg(test)]
 mod fuzz_test;
 mod json;
-mod postgres;
+mod mapping;
 mod preview;
 mod replay;
 mod report;
 mod retry;
 mod state;
+mod stored;
 mod targets;
 
 pub use configured::ConfiguredPipe;
+pub use connection::Connections;
 pub use engine::{Reports, Worker, WorkerSettings};
 pub use environment::{Environment, http_client};
-pub use function::{FunctionHost, FunctionScaler};
+pub use function::{FunctionHost, FunctionScaler, FunctionSettings, Runtimes};
 pub use preview::{Preview, PreviewedRecord, preview};
-pub use replay::{Replayed, replay};
+pub use replay::{Replayed, replay, replay_to_pipe};
 pub use report::{PipeHealth, PipePhase, PipeReport};
-pub use state::PipeState;
+pub use state::{DeleteError, PipeState};
+pub use stored::ReplayResult;

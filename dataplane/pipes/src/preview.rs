@@ -8,19 +8,22 @@ use anabranch_client::{
     Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards, select_shards,
     stream_summary,
 };
+use anabranch_wire::Text;
 use anabranch_wire::shapes::Record;
-use tokio::sync::mpsc;
-use tokio::time::sleep;
+use async_trait::async_trait;
+use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::batch::{Batch, Source, unpack};
+use crate::batch::{Batch, Source};
 use crate::configured::ConfiguredPipe;
+use crate::engine::intake::{Decoded, Intake};
 use crate::engine::parse_start;
-use crate::engine::record_queue::record_queue;
 use crate::environment::Environment;
-use crate::files::FileTarget;
-use crate::filter::Filter;
-use crate::targets::{BatchTarget, DeliveryError, FunctionTarget, TransformTarget};
+use crate::state::{COLUMNS, PipeState};
+use crate::targets::{self, DeliveryError, ShardStates, Target, Transform, Transformed};
 
+/// How long the function of a transformation may take to start.
+const FUNCTION_PATIENCE: Duration = Duration::from_mins(15);
 /// The pause before a function that does not run yet is called again.
 const BACKOFF: Duration = Duration::from_millis(500);
 
@@ -55,16 +58,16 @@ pub async fn preview(
 ) -> Result<(), String> {
     let pipe = &configured.pipe;
     let kinesis = &environment.kinesis;
+    let states = Arc::new(Unchanged {
+        state: PipeState::new(Arc::clone(kinesis)),
+        columns: format!("{COLUMNS}{}", pipe.name),
+    });
+    let target = targets::open(configured, environment, states).await;
+    let target = target.map_err(|error| error.to_string())?;
     let preview = PipePreview {
-        filter: Filter::parse(&pipe.filter)?,
-        target: match FileTarget::open(configured).await? {
-            Some(files) => PreviewTarget::Files(files),
-            None => PreviewTarget::Batches(BatchTarget::new(configured, environment)?),
-        },
-        function: pipe
-            .transform
-            .as_ref()
-            .map(|function| FunctionTarget::new(pipe, function, environment)),
+        intake: Intake::new(pipe, target.capabilities().unit)?,
+        target,
+        transform: targets::open_transform(configured, environment),
         source: {
             let summary = stream_summary(kinesis, &pipe.stream).await;
             Source::new(pipe, &summary.map_err(|error| error.to_string())?)
@@ -107,84 +110,109 @@ pub async fn preview(
     Ok(())
 }
 
+/// The state of a pipe that does not run.
+#[derive(Debug)]
+struct Unchanged {
+    state: PipeState,
+    columns: String,
+}
+
+#[async_trait]
+impl ShardStates for Unchanged {
+    async fn load(&self, _: &str) -> Result<Option<(String, Value)>, DeliveryError> {
+        Ok(None)
+    }
+
+    async fn store(&self, _: &str, _: Value) -> Result<(), DeliveryError> {
+        Ok(())
+    }
+
+    async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError> {
+        // A user who may only read the stream sees what a new pipe would do.
+        let stored = self.state.entry(&self.columns).await.unwrap_or_default();
+        Ok(stored.map(|value| (self.columns.clone(), value)))
+    }
+
+    async fn store_columns(&self, _: Value) -> Result<(), DeliveryError> {
+        Ok(())
+    }
+}
+
 struct PipePreview {
-    filter: Filter,
-    target: PreviewTarget,
-    /// The function that transforms the records.
-    function: Option<FunctionTarget>,
+    intake: Intake,
+    target: Arc<dyn Target>,
+    transform: Option<Arc<dyn Transform>>,
     source: Source,
 }
 
-enum PreviewTarget {
-    Files(FileTarget),
-    Batches(BatchTarget),
-}
-
 impl PipePreview {
+    /// The first rejection of a user record, or else what would happen to them all.
     async fn of(&self, shard: &str, record: Record) -> Result<Preview, String> {
-        let Some(mut record) = self.filter.apply(record) else {
+        let mut found = Vec::new();
+        self.intake.split(&Text::from(shard), record, &mut found);
+        if found.is_empty() {
             return Ok(Preview::Skipped);
-        };
-        if let Some(function) = &self.function {
-            match self.transform(function, shard, &record).await {
-                Ok(Some(changed)) => record = changed,
-                Ok(None) => return Ok(Preview::Dropped),
-                Err(error) => return Ok(Preview::Refused(error)),
-            }
         }
-        let batch = self.batch(shard, std::slice::from_ref(&record));
-        let checked = match &self.target {
-            PreviewTarget::Files(files) => {
-                let arrival = record.approximate_arrival_timestamp;
-                let mut effects = unpack(&record.data).map(|data| {
-                    files.check(data.as_ref())?;
-                    Ok(files.preview(arrival, data.as_ref()))
-                });
-                let effects: Result<Vec<String>, String> = effects.by_ref().collect();
-                effects.map(|effects| format!("write it to {}", effects.join(", ")))
+        if let Some(transform) = &self.transform {
+            found = match self.transform(&**transform, found).await {
+                Ok(found) => found,
+                Err(DeliveryError::Record(it)) => return Ok(Preview::Refused(it.reason().into())),
+                Err(error) => return Err(error.to_string()),
+            };
+        }
+        let (count, mut checked) = (found.len(), Vec::new());
+        for Decoded { mut record, error } in found {
+            if let Err(reason) = error.map_or_else(|| self.target.check(&mut record), Err) {
+                let number = checked.len() + 1;
+                return Ok(Preview::Refused(match count {
+                    1 => reason,
+                    _ => format!("user record {number} of {count}: {reason}"),
+                }));
             }
-            PreviewTarget::Batches(target) => match target.preview(&batch).await {
-                Err(DeliveryError::Unavailable(error)) => return Err(error),
-                checked => checked.map_err(|error| error.to_string()),
-            },
-        };
-        Ok(checked.map_or_else(Preview::Refused, Preview::Sent))
+            checked.push(record);
+        }
+        if checked.is_empty() {
+            return Ok(Preview::Dropped);
+        }
+        let batch = Batch::of(&self.source, &checked);
+        let limit = self.target.capabilities().timeout;
+        match timeout(limit, self.target.preview(&batch)).await {
+            Ok(Ok(effect)) => Ok(Preview::Sent(effect)),
+            Ok(Err(DeliveryError::Record(it))) => Ok(Preview::Refused(it.reason().into())),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err(format!("no response within {} s", limit.as_secs())),
+        }
     }
 
     async fn transform(
         &self,
-        function: &FunctionTarget,
-        shard: &str,
-        record: &Record,
-    ) -> Result<Option<Record>, String> {
-        let (next, mut changed) = record_queue();
-        let (done, _dropped) = mpsc::unbounded_channel();
-        let target = TransformTarget {
-            function: function.clone(),
-            next,
-            done,
-        };
-        let batch = Batch {
-            numbers: &[0],
-            ..self.batch(shard, std::slice::from_ref(record))
-        };
-        loop {
-            match target.send(&batch).await {
-                Ok(()) => return Ok(changed.try_recv().ok().map(|(_, record)| record)),
+        transform: &dyn Transform,
+        found: Vec<Decoded>,
+    ) -> Result<Vec<Decoded>, DeliveryError> {
+        let records = found.into_iter().map(|it| match it.error {
+            Some(reason) => Err(DeliveryError::rejected(reason)),
+            None => Ok(it.record),
+        });
+        let records = records.collect::<Result<Vec<_>, _>>()?;
+        let batch = Batch::of(&self.source, &records);
+        let deadline = Instant::now() + FUNCTION_PATIENCE;
+        let results = loop {
+            match transform.transform(&batch).await {
                 // The user may start it now.
-                Err(DeliveryError::Unavailable(_)) => sleep(BACKOFF).await,
-                Err(error) => return Err(error.to_string()),
+                Err(DeliveryError::Target(_)) if Instant::now() < deadline => sleep(BACKOFF).await,
+                results => break results?,
+            }
+        };
+        let mut changed = Vec::new();
+        for (record, result) in records.iter().zip(results) {
+            match result {
+                Transformed::Data(data) => {
+                    changed.extend(self.intake.split_transformed(record, data));
+                }
+                Transformed::Dropped => {}
+                Transformed::Failed(reason) => return Err(DeliveryError::rejected(reason)),
             }
         }
-    }
-
-    fn batch<'a>(&'a self, shard: &'a str, records: &'a [Record]) -> Batch<'a> {
-        Batch {
-            source: &self.source,
-            shard,
-            shard_key: shard,
-            records,
-            numbers: &[],
-        }
+        Ok(changed)
     }
 }

@@ -15,8 +15,14 @@ struct Facts {
     /// Why the pipe does not run at all.
     problem: Option<String>,
     is_paused: bool,
+    /// The number of places so far.
+    places: u64,
     /// What keeps shards from continuing.
-    troubles: BTreeMap<String, Trouble>,
+    troubles: BTreeMap<Place, Trouble>,
+    /// Fields of delivered records that had no column.
+    unmapped: u64,
+    /// The target's own count of them, which starts again with the pipe, and its sentence.
+    unmapped_by_target: (u64, String),
     /// Records that the target has taken.
     sent: u64,
     /// Records that were given up.
@@ -36,13 +42,27 @@ struct Facts {
     skipped: Option<String>,
 }
 
+/// A part of a pipe that can be held up by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place(u64);
+
+/// What holds it up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// This record is rejected.
+    Record(RecordId),
+    Target,
+    Configuration,
+    /// The server of the stream does not answer.
+    Stream,
+}
+
 /// Why a shard does not continue.
 #[derive(Clone, Debug)]
 struct Trouble {
     since: SystemTime,
     started: Instant,
-    /// The first record that is refused. `None` if the target is unavailable.
-    record: Option<String>,
+    cause: Cause,
     error: String,
 }
 
@@ -68,6 +88,8 @@ pub struct PipeHealth {
     pub sent: u64,
     /// Records that were given up since then.
     pub given_up: u64,
+    /// Fields of delivered records that had no column, since then.
+    pub unmapped: u64,
     /// Records that the target has taken per second in the last minute. `None` if it is suddenly much faster.
     pub rate: Option<String>,
     /// When the last error began, and its text.
@@ -91,8 +113,15 @@ impl PipeReport {
     pub(crate) fn stopped(&self, problem: Option<String>) {
         let mut facts = self.lock();
         facts.troubles.clear();
+        facts.unmapped_by_target.0 = 0;
         facts.is_paused = false;
         facts.problem = problem;
+    }
+
+    /// Notes that the pipe has started.
+    pub(crate) fn started(&self) {
+        let mut facts = self.lock();
+        (facts.problem, facts.is_paused) = (None, false);
     }
 
     pub(crate) fn paused(&self) {
@@ -100,24 +129,39 @@ impl PipeReport {
         self.lock().is_paused = true;
     }
 
-    pub(crate) fn sent(&self, shard: &str, records: usize) {
+    pub(crate) fn new_place(&self) -> Place {
         let mut facts = self.lock();
-        facts.sent += records as u64;
-        facts.troubles.remove(shard);
+        facts.places += 1;
+        Place(facts.places)
     }
 
-    pub(crate) fn given_up(&self, shard: &str, records: usize) {
-        let mut facts = self.lock();
-        facts.given_up += records as u64;
-        facts.troubles.remove(shard);
+    pub(crate) fn sent(&self, records: u64) {
+        self.lock().sent += records;
     }
 
-    /// Notes that the target is unavailable, or that it refuses `record`.
-    pub(crate) fn trouble(&self, shard: &str, record: Option<&str>, error: &str) {
+    pub(crate) fn given_up(&self, records: u64) {
+        self.lock().given_up += records;
+    }
+
+    /// Takes the result of `Target::unmapped`. A new sentence appears as the last error.
+    pub(crate) fn unmapped(&self, total: u64, sentence: String) {
         let mut facts = self.lock();
-        let record = record.map(str::to_owned);
-        let before = facts.troubles.get(shard);
-        let before = before.filter(|before| before.record == record);
+        facts.unmapped += total.saturating_sub(facts.unmapped_by_target.0);
+        if facts.unmapped_by_target.1 != sentence && facts.troubles.is_empty() {
+            facts.last_error = Some((SystemTime::now(), sentence.clone()));
+        }
+        facts.unmapped_by_target = (total, sentence);
+    }
+
+    /// Notes that nothing holds up `place`.
+    pub(crate) fn clear(&self, place: Place) {
+        self.lock().troubles.remove(&place);
+    }
+
+    pub(crate) fn trouble(&self, place: Place, cause: Cause, error: &str) {
+        let mut facts = self.lock();
+        let before = facts.troubles.get(&place);
+        let before = before.filter(|before| before.cause == cause);
         let (since, started) = before.map_or_else(
             || (SystemTime::now(), Instant::now()),
             |before| (before.since, before.started),
@@ -125,14 +169,14 @@ impl PipeReport {
         let trouble = Trouble {
             since,
             started,
-            record,
+            cause,
             error: error.to_owned(),
         };
         let last = facts.last_error.as_ref();
         if last.is_none_or(|(_, last)| last != error) {
             facts.last_error = Some((SystemTime::now(), error.to_owned()));
         }
-        facts.troubles.insert(shard.to_owned(), trouble);
+        facts.troubles.insert(place, trouble);
     }
 
     pub(crate) fn skip(&self, sequence_number: Option<&String>) {
@@ -147,51 +191,36 @@ impl PipeReport {
     pub fn health(&self) -> PipeHealth {
         let mut facts = self.lock();
         facts.measure_rate(Instant::now());
-        let troubles = facts.troubles.iter();
-        let lasting = troubles.filter(|(_, trouble)| trouble.started.elapsed() >= TROUBLE_MIN);
-        let troubles: Vec<_> = lasting.collect();
-        let refusal = troubles
-            .iter()
-            .find(|(_, trouble)| trouble.record.is_some());
-        let refused_record = refusal.and_then(|(shard, trouble)| {
-            Some(RecordId {
-                shard_id: (*shard).clone(),
-                sequence_number: trouble.record.clone()?,
-            })
+        let troubles = facts.troubles.values();
+        let lasting = troubles.filter(|trouble| trouble.started.elapsed() >= TROUBLE_MIN);
+        // The first of those that need a person most.
+        let worst = lasting.min_by_key(|trouble| match trouble.cause {
+            Cause::Record(_) => 0,
+            Cause::Configuration => 1,
+            Cause::Target | Cause::Stream => 2,
         });
-        let blocked = refusal.map(|(shard, trouble)| {
-            let record = trouble.record.as_deref().unwrap_or_default();
-            let since = rfc3339(trouble.since);
-            format!(
-                "{shard} is blocked at record {record} since {since}: {}",
-                trouble.error
-            )
+        let blocked = worst.and_then(|trouble| match &trouble.cause {
+            Cause::Record(record) => Some(record.clone()),
+            _ => None,
         });
-        let unavailable = troubles
-            .iter()
-            .find(|(_, trouble)| trouble.record.is_none());
-        let (phase, state) = match (&facts.problem, blocked, unavailable) {
-            (Some(problem), _, _) => (PipePhase::NotRunning, problem.clone()),
-            (None, Some(blocked), _) => (PipePhase::Blocked, blocked),
-            (None, None, Some((_, trouble))) => {
-                let since = rfc3339(trouble.since);
-                let state = format!("waiting for the target since {since}: {}", trouble.error);
-                (PipePhase::TargetUnavailable, state)
-            }
-            (None, None, None) if facts.is_paused => (PipePhase::Paused, "paused".to_owned()),
-            (None, None, None) => (PipePhase::Running, "running".to_owned()),
+        let (phase, state) = match (&facts.problem, worst) {
+            (Some(problem), _) => (PipePhase::NotRunning, problem.clone()),
+            (None, Some(trouble)) => trouble.state(),
+            (None, None) if facts.is_paused => (PipePhase::Paused, "paused".to_owned()),
+            (None, None) => (PipePhase::Running, "running".to_owned()),
         };
         PipeHealth {
             phase,
             state,
             sent: facts.sent,
             given_up: facts.given_up,
+            unmapped: facts.unmapped,
             rate: facts.rate.clone(),
             last_error: {
                 let last = facts.last_error.as_ref();
                 last.map(|(since, error)| format!("{}: {error}", rfc3339(*since)))
             },
-            blocked: refused_record,
+            blocked,
         }
     }
 
@@ -211,6 +240,24 @@ impl PipeReport {
 
     fn lock(&self) -> MutexGuard<'_, Facts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Trouble {
+    fn state(&self) -> (PipePhase, String) {
+        let for_target = || "waiting for the target".to_owned();
+        let (phase, what) = match &self.cause {
+            Cause::Record(record) => {
+                let (shard, number) = (&record.shard_id, &record.sequence_number);
+                let what = format!("{shard} is blocked at record {number}");
+                (PipePhase::Blocked, what)
+            }
+            Cause::Target => (PipePhase::TargetUnavailable, for_target()),
+            Cause::Configuration => (PipePhase::NotRunning, for_target()),
+            Cause::Stream => (PipePhase::NotRunning, "waiting for the stream".to_owned()),
+        };
+        let since = rfc3339(self.since);
+        (phase, format!("{what} since {since}: {}", self.error))
     }
 }
 

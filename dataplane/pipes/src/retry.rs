@@ -1,41 +1,38 @@
-//! Decides what to do with records that the target refused. Pure.
+//! Decides what to do with records that the target rejected. Pure.
 //!
-//! As in AWS Lambda, a refused batch is halved until the record at fault is alone, and halving does not use up attempts:
+//! As in AWS Lambda, a rejected batch is halved until the record at fault is alone, and halving does not use up attempts:
 //! <https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html>
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::RetryPolicy;
 
-/// Records of a batch that are sent in one request: `start..end`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Part {
-    pub start: usize,
-    pub end: usize,
-    /// How often exactly these records were refused.
-    pub refusals: u32,
-}
+use crate::targets::Rejection;
 
-/// Which records of a request the target refused. Positions count from the start of the part.
+/// Records that are sent in one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Refused {
-    /// One or more of them. None is done.
-    Some,
-    /// This one. None is done.
-    Found(usize),
-    /// This one. Those before it are done, and those after it were not tried.
-    From(usize),
-    /// These. All others are done.
-    Only(Vec<usize>),
+pub(crate) struct Part<T> {
+    pub records: Vec<T>,
+    pub verdict: Verdict,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+/// What the target has said about exactly these records.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Verdict {
+    pub rejections: u32,
+    pub reason: String,
+    /// Whether the request itself succeeded, and its response named the record.
+    pub is_partial: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Step<T> {
     /// Send it now.
-    Send(Part),
+    Send(Part<T>),
     /// Send it after a pause.
-    Retry(Part),
-    GiveUp(Part, GiveUpReason),
+    Retry(Part<T>),
+    GiveUp(Part<T>, GiveUpReason),
 }
 
 /// The `condition` of a failure record.
@@ -45,94 +42,166 @@ pub(crate) enum GiveUpReason {
     RecordAgeExceeded,
 }
 
-impl Step {
-    pub(crate) fn part(&self) -> Part {
-        match self {
-            Self::Send(part) | Self::Retry(part) | Self::GiveUp(part, _) => *part,
-        }
-    }
+/// What is left of a part after a rejection.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Remainder<T> {
+    pub delivered: Vec<T>,
+    /// In the order in which to take them.
+    pub steps: Vec<Step<T>>,
 }
 
-impl Part {
-    pub(crate) fn new(start: usize, end: usize) -> Self {
+impl<T> Part<T> {
+    pub(crate) fn new(records: Vec<T>) -> Self {
         Self {
-            start,
-            end,
-            refusals: 0,
+            records,
+            verdict: Verdict::default(),
         }
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.end - self.start
-    }
-}
-
-/// Returns the next steps in the order of the records. `age` is that of the oldest record in the part.
-pub(crate) fn after_refusal(
-    part: Part,
-    refused: Refused,
-    policy: RetryPolicy,
-    age: Duration,
-) -> Vec<Step> {
-    let again = |part: Part| judge(part, policy, age);
-    match refused {
-        Refused::Some if part.len() > 1 && policy.bisect => {
-            let middle = part.start + part.len() / 2;
-            vec![
-                Step::Send(Part::new(part.start, middle)),
-                Step::Send(Part::new(middle, part.end)),
-            ]
-        }
-        Refused::Found(offset) if part.len() > 1 && policy.bisect => {
-            let found = part.start + offset;
-            let before = (offset > 0).then(|| Step::Send(Part::new(part.start, found)));
-            let alone = again(Part::new(found, found + 1));
-            let after = Part::new(found + 1, part.end);
-            let after = (after.len() > 0).then_some(Step::Send(after));
-            before.into_iter().chain([alone]).chain(after).collect()
-        }
-        Refused::Some | Refused::Found(_) => vec![again(part)],
-        Refused::From(offset) => {
-            let first = (part.start + offset).min(part.end - 1);
-            // After some progress, another record is at fault than before.
-            let refusals = if offset == 0 { part.refusals } else { 0 };
-            let is_alone = policy.bisect && first + 1 < part.end;
-            let end = if is_alone { first + 1 } else { part.end };
-            let refused = again(Part {
-                start: first,
-                end,
-                refusals,
-            });
-            let rest = is_alone.then(|| Step::Send(Part::new(end, part.end)));
-            std::iter::once(refused).chain(rest).collect()
-        }
-        Refused::Only(offsets) => {
-            let alone = offsets.into_iter().map(|offset| Part {
-                refusals: part.refusals,
-                ..Part::new(part.start + offset, part.start + offset + 1)
-            });
-            alone.map(again).collect()
+    /// Removes the first `count` records, which share the verdict.
+    pub(crate) fn take_first(&mut self, count: usize) -> Self {
+        let rest = self.records.split_off(count.min(self.records.len()));
+        Self {
+            records: std::mem::replace(&mut self.records, rest),
+            verdict: self.verdict.clone(),
         }
     }
 }
 
-/// Counts a refusal of exactly these records.
-fn judge(part: Part, policy: RetryPolicy, age: Duration) -> Step {
-    if part.len() == 0 {
-        // The end of a window, which waits for the function as in AWS.
-        return Step::Retry(part);
+/// The `retry` of a manifest, for one kind of target.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Policy {
+    pub retry: RetryPolicy,
+    /// Whether one rejection uses up all attempts. Files are large, and another attempt would end in the same way.
+    pub is_final_at_once: bool,
+    /// Whether `maxAge` also applies to records that were never rejected, as in AWS Lambda.
+    pub expires_unsent: bool,
+}
+
+impl Policy {
+    pub(crate) fn after_rejection<T>(&self, part: Part<T>, rejection: Rejection) -> Remainder<T> {
+        let Part {
+            mut records,
+            verdict,
+        } = part;
+        let (count, before) = (records.len(), verdict.rejections);
+        let mut delivered = Vec::new();
+        let steps = match rejection {
+            Rejection::TooLarge(_) if count > 1 => halves(records),
+            Rejection::Unknown(_) if count > 1 && self.retry.bisect => halves(records),
+            Rejection::Unknown(reason) | Rejection::TooLarge(reason) => {
+                vec![self.judge(records, before, reason, false)]
+            }
+            Rejection::From(offset, reason) => {
+                let offset = offset.min(count.saturating_sub(1));
+                delivered.extend(records.drain(..offset));
+                // After some progress, another record is at fault than before.
+                let before = if offset == 0 { before } else { 0 };
+                let is_alone = self.retry.bisect && records.len() > 1;
+                let rest = is_alone.then(|| Step::Send(Part::new(records.split_off(1))));
+                let rejected = self.judge(records, before, reason, true);
+                std::iter::once(rejected).chain(rest).collect()
+            }
+            // An answer that names no record of the request confirms none.
+            Rejection::Found(named) | Rejection::Only(named)
+                if named.is_empty() || named.iter().any(|(offset, _)| *offset >= count) =>
+            {
+                let reason = named.into_iter().next().unwrap_or_default().1;
+                let part = Part { records, verdict };
+                return self.after_rejection(part, Rejection::Unknown(reason));
+            }
+            Rejection::Found(named) => self.isolate(records, before, named.into_iter().collect()),
+            Rejection::Only(named) => {
+                let mut reasons: BTreeMap<usize, String> = named.into_iter().collect();
+                let mut steps = Vec::new();
+                for (offset, record) in records.into_iter().enumerate() {
+                    match reasons.remove(&offset) {
+                        Some(reason) => steps.push(self.judge(vec![record], before, reason, true)),
+                        None => delivered.push(record),
+                    }
+                }
+                steps
+            }
+        };
+        Remainder { delivered, steps }
     }
-    let refusals = part.refusals.saturating_add(1);
-    let part = Part { refusals, ..part };
-    if policy
-        .attempts_max
-        .is_some_and(|retries| refusals > retries)
-    {
-        Step::GiveUp(part, GiveUpReason::RetryAttemptsExhausted)
-    } else if policy.age_max.is_some_and(|age_max| age > age_max) {
-        Step::GiveUp(part, GiveUpReason::RecordAgeExceeded)
-    } else {
-        Step::Retry(part)
+
+    /// Puts each named record into a step of its own. The others stay together, unless a record between them is retried.
+    fn isolate<T>(
+        &self,
+        records: Vec<T>,
+        before: u32,
+        mut reasons: BTreeMap<usize, String>,
+    ) -> Vec<Step<T>> {
+        let before = if records.len() == 1 { before } else { 0 };
+        let (mut steps, mut good) = (Vec::new(), Vec::new());
+        for (offset, record) in records.into_iter().enumerate() {
+            let Some(reason) = reasons.remove(&offset) else {
+                good.push(record);
+                continue;
+            };
+            let step = self.judge(vec![record], before, reason, false);
+            if matches!(step, Step::Retry(_)) && !good.is_empty() {
+                steps.push(Step::Send(Part::new(std::mem::take(&mut good))));
+            }
+            steps.push(step);
+        }
+        steps.extend((!good.is_empty()).then(|| Step::Send(Part::new(good))));
+        steps
+    }
+
+    /// Counts a rejection of exactly these records.
+    fn judge<T>(&self, records: Vec<T>, before: u32, reason: String, is_partial: bool) -> Step<T> {
+        let verdict = Verdict {
+            rejections: self.count_rejection(before),
+            reason,
+            is_partial,
+        };
+        // The end of a window has no records, and waits for the function as in AWS.
+        let is_over = self.is_exhausted(verdict.rejections) && !records.is_empty();
+        let part = Part { records, verdict };
+        if is_over {
+            Step::GiveUp(part, GiveUpReason::RetryAttemptsExhausted)
+        } else {
+            Step::Retry(part)
+        }
+    }
+
+    pub(crate) fn count_rejection(&self, before: u32) -> u32 {
+        match self.retry.attempts_max {
+            Some(retries) if self.is_final_at_once => retries.saturating_add(1),
+            _ => before.saturating_add(1),
+        }
+    }
+
+    pub(crate) fn is_exhausted(&self, rejections: u32) -> bool {
+        self.retry.attempts_max.is_some_and(|it| rejections > it)
+    }
+
+    /// Whether a record of this age is given up before its next attempt.
+    pub(crate) fn is_expired(&self, rejections: u32, age: Duration) -> bool {
+        (rejections > 0 || self.expires_unsent) && self.retry.age_max.is_some_and(|it| age > it)
+    }
+}
+
+fn halves<T>(mut records: Vec<T>) -> Vec<Step<T>> {
+    let second = records.split_off(records.len() / 2);
+    [records, second].map(|it| Step::Send(Part::new(it))).into()
+}
+
+/// A pause that doubles each time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Backoff(u32);
+
+impl Backoff {
+    const MIN: Duration = Duration::from_millis(100);
+    const MAX: Duration = Duration::from_secs(10);
+
+    /// `random` spreads the shards over the last quarter of the pause.
+    pub(crate) fn next(&mut self, random: u8) -> Duration {
+        let pause = (Self::MIN * (1 << self.0)).min(Self::MAX);
+        self.0 = (self.0 + 1).min(8);
+        pause.saturating_sub(pause * u32::from(random) / 1024)
     }
 }
 
@@ -142,112 +211,141 @@ mod tests {
 
     use super::*;
 
-    const ENDLESS: RetryPolicy = RetryPolicy {
-        attempts_max: None,
-        age_max: None,
-        bisect: true,
-    };
+    fn policy(attempts_max: Option<u32>, bisect: bool) -> Policy {
+        Policy {
+            retry: RetryPolicy {
+                attempts_max,
+                age_max: None,
+                bisect,
+            },
+            is_final_at_once: false,
+            expires_unsent: false,
+        }
+    }
 
-    fn part(start: usize, end: usize, refusals: u32) -> Part {
-        Part {
-            start,
-            end,
-            refusals,
+    /// The delivered records, and then each step with its records and their rejections.
+    fn next(policy: Policy, (count, rejections): (usize, u32), rejection: Rejection) -> String {
+        let mut part = Part::new((0..count).collect());
+        part.verdict.rejections = rejections;
+        let Remainder { delivered, steps } = policy.after_rejection(part, rejection);
+        let steps = steps.into_iter().map(|step| {
+            let (name, Part { records, verdict }) = match step {
+                Step::Send(part) => ("send", part),
+                Step::Retry(part) => ("retry", part),
+                Step::GiveUp(part, _) => ("give up", part),
+            };
+            format!(
+                ", {name} {records:?} {}{}",
+                verdict.rejections, verdict.reason
+            )
+        });
+        format!("{delivered:?}{}", steps.collect::<String>())
+    }
+
+    fn named(records: &[(usize, &str)]) -> Vec<(usize, String)> {
+        let records = records.iter();
+        records.map(|(at, why)| (*at, (*why).to_owned())).collect()
+    }
+
+    #[test]
+    fn a_rejected_batch_is_halved_until_one_record_is_left() {
+        let unknown = || Rejection::Unknown("a".to_owned());
+        for (part, rejection, expected) in [
+            ((5, 0), unknown(), "[], send [0, 1] 0, send [2, 3, 4] 0"),
+            ((1, 4), unknown(), "[], retry [0] 5a"),
+            (
+                (5, 0),
+                Rejection::From(2, "a".to_owned()),
+                "[0, 1], retry [2] 1a, send [3, 4] 0",
+            ),
+            (
+                (5, 0),
+                Rejection::Found(named(&[(4, "a")])),
+                "[], send [0, 1, 2, 3] 0, retry [4] 1a",
+            ),
+            (
+                (5, 0),
+                Rejection::Only(named(&[(1, "a"), (3, "b")])),
+                "[0, 2, 4], retry [1] 1a, retry [3] 1b",
+            ),
+            (
+                (2, 0),
+                Rejection::Only(named(&[(2, "a")])),
+                "[], send [0] 0, send [1] 0",
+            ),
+        ] {
+            assert_eq!(next(policy(None, true), part, rejection), expected);
         }
     }
 
     #[test]
-    fn a_refused_batch_is_halved_until_one_record_is_left() {
-        let next = |part, refused| after_refusal(part, refused, ENDLESS, Duration::ZERO);
+    fn without_halving_the_rest_of_a_batch_stays_together() {
+        let next = |part, rejection| next(policy(Some(1), false), part, rejection);
+        let reason = || "a".to_owned();
         assert_eq!(
-            next(part(0, 5, 0), Refused::Some),
-            [Step::Send(part(0, 2, 0)), Step::Send(part(2, 5, 0))]
+            next((5, 0), Rejection::From(2, reason())),
+            "[0, 1], retry [2, 3, 4] 1a"
         );
         assert_eq!(
-            next(part(2, 3, 4), Refused::Some),
-            [Step::Retry(part(2, 3, 5))]
+            next((3, 1), Rejection::Unknown(reason())),
+            "[], give up [0, 1, 2] 2a"
         );
         assert_eq!(
-            next(part(0, 5, 0), Refused::From(2)),
-            [Step::Retry(part(2, 3, 1)), Step::Send(part(3, 5, 0))]
-        );
-        assert_eq!(
-            next(part(0, 5, 0), Refused::Found(4)),
-            [Step::Send(part(0, 4, 0)), Step::Retry(part(4, 5, 1))]
-        );
-        assert_eq!(
-            next(part(0, 5, 0), Refused::Only(vec![1, 3])),
-            [Step::Retry(part(1, 2, 1)), Step::Retry(part(3, 4, 1))]
+            next((2, 0), Rejection::TooLarge(reason())),
+            "[], send [0] 0, send [1] 0"
         );
     }
 
     #[test]
-    fn without_halving_the_rest_of_a_batch_stays_together() {
-        let policy = RetryPolicy {
-            attempts_max: Some(1),
-            bisect: false,
-            ..ENDLESS
+    fn the_good_records_of_a_file_stay_in_one_file() {
+        let files = Policy {
+            is_final_at_once: true,
+            ..policy(Some(3), true)
         };
-        let next = |part, refused| after_refusal(part, refused, policy, Duration::ZERO);
         assert_eq!(
-            next(part(0, 5, 0), Refused::From(2)),
-            [Step::Retry(part(2, 5, 1))]
-        );
-        assert_eq!(
-            next(part(2, 5, 1), Refused::Some),
-            [Step::GiveUp(
-                part(2, 5, 2),
-                GiveUpReason::RetryAttemptsExhausted
-            )]
+            next(
+                files,
+                (4, 0),
+                Rejection::Found(named(&[(1, "a"), (2, "b")]))
+            ),
+            "[], give up [1] 4a, give up [2] 4b, send [0, 3] 0"
         );
     }
 
     #[test]
     fn an_old_record_is_given_up() {
-        let policy = RetryPolicy {
-            age_max: Some(Duration::from_mins(1)),
-            ..ENDLESS
-        };
-        let next = |secs| {
-            after_refusal(
-                part(0, 1, 0),
-                Refused::Some,
-                policy,
-                Duration::from_secs(secs),
-            )
-        };
-        assert_eq!(next(60), [Step::Retry(part(0, 1, 1))]);
-        let given_up = Step::GiveUp(part(0, 1, 1), GiveUpReason::RecordAgeExceeded);
-        assert_eq!(next(61), [given_up]);
+        let mut policy = policy(None, true);
+        policy.retry.age_max = Some(Duration::from_mins(1));
+        let [young, old] = [60, 61].map(Duration::from_secs);
+        assert!(!policy.is_expired(1, young));
+        assert!(policy.is_expired(1, old));
+        assert!(!policy.is_expired(0, old));
+        policy.expires_unsent = true;
+        assert!(policy.is_expired(0, old));
     }
 
     proptest! {
-        /// Whatever the target refuses, each good record is sent successfully and each bad one is given up, in order.
+        /// Whatever the target rejects, each good record is sent successfully and each bad one is given up, in order.
         #[test]
         fn exactly_the_bad_records_are_given_up(bad in prop::collection::vec(any::<bool>(), 1..60), form in 0..3) {
-            let policy = RetryPolicy { attempts_max: Some(2), ..ENDLESS };
-            let mut steps = vec![Step::Send(Part::new(0, bad.len()))];
+            let mut steps = vec![Step::Send(Part::new((0..bad.len()).collect()))];
             let (mut sent, mut given_up) = (Vec::new(), Vec::new());
             while let Some(step) = steps.pop() {
                 match step {
-                    Step::GiveUp(part, _) => given_up.extend(part.start..part.end),
-                    Step::Send(part) | Step::Retry(part) => {
-                        let first = bad[part.start..part.end].iter().position(|it| *it);
-                        match first {
-                            None => sent.extend(part.start..part.end),
-                            Some(offset) => {
-                                let refused = match form {
-                                    0 => Refused::Some,
-                                    1 => Refused::Found(offset),
-                                    _ => {
-                                        sent.extend(part.start..part.start + offset);
-                                        Refused::From(offset)
-                                    }
-                                };
-                                steps.extend(after_refusal(part, refused, policy, Duration::ZERO).into_iter().rev());
-                            }
+                    Step::GiveUp(part, _) => given_up.extend(part.records),
+                    Step::Send(part) | Step::Retry(part) => match part.records.iter().position(|it| bad[*it]) {
+                        None => sent.extend(part.records),
+                        Some(offset) => {
+                            let rejection = match form {
+                                0 => Rejection::Unknown(String::new()),
+                                1 => Rejection::Found(named(&[(offset, "")])),
+                                _ => Rejection::From(offset, String::new()),
+                            };
+                            let remainder = policy(Some(2), true).after_rejection(part, rejection);
+                            sent.extend(remainder.delivered);
+                            steps.extend(remainder.steps.into_iter().rev());
                         }
-                    }
+                    },
                 }
             }
             let expected = |is_bad: bool| (0..bad.len()).filter(|index| bad[*index] == is_bad).collect::<Vec<_>>();

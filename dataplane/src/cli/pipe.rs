@@ -10,9 +10,12 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Operation, POSITION_FORMATS, Position, rfc3339, timestamp};
 use anabranch_crds::{DesiredPipe, Manifests, Pipe};
-use anabranch_pipes::{ConfiguredPipe, Preview, PreviewedRecord, preview, replay};
+use anabranch_pipes::{
+    ConfiguredPipe, PipeState, Preview, PreviewedRecord, preview, replay, replay_to_pipe,
+};
 use anabranch_process::{LogFormat, LogOptions, logging};
 use anabranch_status::shapes::PipeList;
+use anabranch_wire::Timestamp;
 use anabranch_wire::pipe_state::{UpdatePipeInput, UpdatePipeOutput};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -39,7 +42,11 @@ pub(super) struct PipeArgs {
     #[arg(long, short, value_name = "FILE", conflicts_with = "stream")]
     file: Option<PathBuf>,
 
-    /// Address for the function's own process: start it with AWS_LAMBDA_RUNTIME_API set to this
+    /// Name of the pipe, under which the server keeps its position. Each function on a stream needs its own [default: STREAM]
+    #[arg(long, value_name = "NAME", conflicts_with = "file")]
+    name: Option<String>,
+
+    /// Address for the function's own processes: start them with AWS_LAMBDA_RUNTIME_API set to this
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9001")]
     runtime_api: SocketAddr,
 
@@ -72,6 +79,9 @@ Examples:
     anabranch pipe payments --runtime-api 127.0.0.1:9001
     AWS_LAMBDA_RUNTIME_API=127.0.0.1:9001 python -m awslambdaric app.handler
 
+  A second handler on the same stream:
+    anabranch pipe payments --name audit --runtime-api 127.0.0.1:9002
+
   The pipes of a manifest, as in a cluster:
     anabranch pipe -f pipes.yaml
 
@@ -84,7 +94,8 @@ Examples:
     anabranch pipe skip payments
     anabranch pipe move payments --to 2h
 
-  Replay the records of a dead-letter stream, after you have corrected the cause:
+  Replay dead letters after you have corrected the cause, to their pipe or into their stream:
+    anabranch pipe replay --pipe payments
     anabranch pipe replay payments-failed";
 
 #[derive(Debug, Subcommand)]
@@ -99,15 +110,17 @@ enum PipeCommand {
     Resume(ControlArgs),
     /// Skip the record that blocks a pipe
     ///
-    /// The record goes to the dead-letter stream in `onFailure`. Without one, it is discarded.
+    /// The record goes to the destination in `onFailure`. Without one, it is discarded.
     Skip(ControlArgs),
     /// Reset a pipe to another position
     Move(MoveArgs),
-    /// Put dead-lettered records back into their source streams
+    /// Send dead-lettered records again
     ///
-    /// Reads the failure records in the dead-letter stream of `onFailure`. All consumers of the source stream see the
-    /// records again.
+    /// With --pipe, the running pipe delivers its own dead letters to its target. With a dead-letter stream, the records
+    /// go back into their source streams, where all consumers see them again.
     Replay(ReplayArgs),
+    /// Delete the position and the status of a pipe that no longer runs
+    Delete(ControlArgs),
 }
 
 #[derive(Debug, Args)]
@@ -145,7 +158,11 @@ struct MoveArgs {
 #[derive(Debug, Args)]
 struct ReplayArgs {
     /// Dead-letter stream with the failure records
-    stream: String,
+    #[arg(required_unless_present = "pipe")]
+    stream: Option<String>,
+    /// Pipe that delivers its dead letters again, from its stream or bucket
+    #[arg(long, value_name = "NAME", conflicts_with = "stream")]
+    pipe: Option<String>,
     /// Where to start: after an earlier replay, its time
     #[arg(long, value_name = POSITION_FORMATS, default_value = "trim-horizon")]
     from: Position,
@@ -160,7 +177,11 @@ pub(super) async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
         Some(PipeCommand::Resume(control)) => set_paused(&control, false).await,
         Some(PipeCommand::Skip(control)) => skip_record(&control).await,
         Some(PipeCommand::Move(target)) => move_pipe(target).await,
-        Some(PipeCommand::Replay(replay)) => replay_failures(replay).await,
+        Some(PipeCommand::Replay(replay)) => match &replay.pipe {
+            Some(pipe) => replay_in_pipe(pipe, &replay).await,
+            None => replay_failures(replay).await,
+        },
+        Some(PipeCommand::Delete(control)) => delete_pipe(&control).await,
         None => run_pipes(args).await,
     }
 }
@@ -241,7 +262,7 @@ async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
         runtime_api: args.runtime_api,
     };
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-    let reports = pipes.start(&tasks, stop.clone()).await?;
+    let reports = pipes.start(&tasks, stop.clone()).await?.reports;
     let output = args.output;
     let showing = follow_health(Arc::clone(&reports), |name, health| {
         output.print_status(&format!("{name}: {}", health.state));
@@ -268,7 +289,7 @@ fn function_on(stream: &str, args: &PipeArgs) -> Result<DesiredPipe, Failure> {
     let manifest = json!({
         "apiVersion": "anabranch.dev/v1alpha1",
         "kind": "Pipe",
-        "metadata": { "name": stream },
+        "metadata": { "name": args.name.as_deref().unwrap_or(stream) },
         "spec": {
             "stream": stream,
             "from": start(args.from.clone()),
@@ -349,10 +370,51 @@ async fn send(
     Ok(Outcome::Done)
 }
 
+async fn delete_pipe(args: &ControlArgs) -> Result<Outcome, Failure> {
+    let state = PipeState::new(Arc::new(args.client.connect()?));
+    let now = timestamp(SystemTime::now()).as_millis();
+    let deleted = state.delete_pipe(&args.pipe, now).await;
+    deleted.map_err(|error| Failure::Other(anyhow::Error::new(error)))?;
+    print_line(&format!("{} is deleted", args.pipe))?;
+    Ok(Outcome::Done)
+}
+
+async fn replay_in_pipe(pipe: &str, args: &ReplayArgs) -> Result<Outcome, Failure> {
+    let from = match args.from.clone().resolve(SystemTime::now()) {
+        Position::TrimHorizon => 0,
+        Position::Time(time) => time.as_millis(),
+        _ => return Err(Failure::usage("with --pipe, --from takes a time")),
+    };
+    let state = PipeState::new(Arc::new(args.client.connect()?));
+    let failed = |error: String| Failure::Other(anyhow::Error::msg(error));
+    let (result, until) = replay_to_pipe(&state, pipe, from).await.map_err(failed)?;
+    let [delivered, rejected] = [result.delivered, result.rejected].map(group_digits);
+    let counts = format!("{delivered} records delivered, {rejected} dead-lettered again");
+    if let Some(error) = result.error {
+        return Err(failed(format!("{error} ({counts})")));
+    }
+    let until = rfc3339(Timestamp(until));
+    // A closed output must not turn a partial replay into a success.
+    let _ = print_line(&format!("{counts}; next time, use --from {until}"));
+    if result.incomplete > 0 {
+        print_incomplete(result.incomplete);
+    }
+    Ok(match result.rejected + result.incomplete {
+        0 => Outcome::Done,
+        _ => Outcome::Partly,
+    })
+}
+
+fn print_incomplete(count: u64) {
+    let _ = print_line(&format!(
+        "{count} failure records name only the sequence numbers of their records, which are too large: read them with `anabranch get`"
+    ));
+}
+
 async fn replay_failures(args: ReplayArgs) -> Result<Outcome, Failure> {
     let kinesis = Arc::new(args.client.connect()?);
     let started = rfc3339(timestamp(SystemTime::now()));
-    let replayed = replay(&kinesis, &args.stream, args.from).await;
+    let replayed = replay(&kinesis, &args.stream.unwrap_or_default(), args.from).await;
     let replayed = replayed.map_err(|error| Failure::Other(anyhow::Error::msg(error)))?;
     let records = group_digits(replayed.records as u64);
     // A closed output must not turn a partial replay into a success.
@@ -360,11 +422,7 @@ async fn replay_failures(args: ReplayArgs) -> Result<Outcome, Failure> {
         "{records} records are in their streams again; next time, use --from {started}"
     ));
     if replayed.incomplete > 0 {
-        let text = format!(
-            "{} failure records name only the sequence numbers of their records, which are too large: read them with `anabranch get`",
-            replayed.incomplete
-        );
-        let _ = print_line(&text);
+        print_incomplete(replayed.incomplete as u64);
         return Ok(Outcome::Partly);
     }
     Ok(Outcome::Done)

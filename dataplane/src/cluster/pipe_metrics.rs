@@ -17,6 +17,7 @@ struct PipeMetrics {
     ready: IntGaugeVec,
     sent: IntCounterVec,
     given_up: IntCounterVec,
+    unmapped: IntCounterVec,
 }
 
 impl PipeMetrics {
@@ -34,6 +35,10 @@ impl PipeMetrics {
             "anabranch_pipe_records_given_up_total",
             "Records that the target rejected and the pipe dead-lettered or discarded",
         );
+        let unmapped = Opts::new(
+            "anabranch_pipe_unmapped_fields_total",
+            "Fields of delivered records that the target has no column for",
+        );
         let pipes = IntGauge::new("anabranch_worker_pipes", "Pipes that this worker runs")?;
         registry.register(Box::new(pipes.clone()))?;
         let metrics = Self {
@@ -41,10 +46,12 @@ impl PipeMetrics {
             ready: IntGaugeVec::new(ready, labels)?,
             sent: IntCounterVec::new(sent, labels)?,
             given_up: IntCounterVec::new(given_up, labels)?,
+            unmapped: IntCounterVec::new(unmapped, labels)?,
         };
         registry.register(Box::new(metrics.ready.clone()))?;
         registry.register(Box::new(metrics.sent.clone()))?;
         registry.register(Box::new(metrics.given_up.clone()))?;
+        registry.register(Box::new(metrics.unmapped.clone()))?;
         Ok(metrics)
     }
 
@@ -53,6 +60,7 @@ impl PipeMetrics {
         self.ready.reset();
         self.sent.reset();
         self.given_up.reset();
+        self.unmapped.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
         self.pipes
             .set(i64::try_from(reports.len()).unwrap_or(i64::MAX));
@@ -63,8 +71,22 @@ impl PipeMetrics {
             self.sent.with_label_values(labels).inc_by(health.sent);
             let given_up = self.given_up.with_label_values(labels);
             given_up.inc_by(health.given_up);
+            let unmapped = self.unmapped.with_label_values(labels);
+            unmapped.inc_by(health.unmapped);
         }
     }
+}
+
+/// Brings the metrics up to date before a scrape.
+pub(crate) type Update = Arc<dyn Fn() + Send + Sync>;
+
+/// Adds the metrics of these pipes.
+pub(crate) fn register(
+    registry: &Registry,
+    reports: Reports,
+) -> Result<Update, prometheus::Error> {
+    let metrics = PipeMetrics::register(registry)?;
+    Ok(Arc::new(move || metrics.update(&reports)))
 }
 
 /// Serves `/healthz`, `/readyz` and `/metrics` until the process stops.
@@ -74,11 +96,10 @@ pub(super) async fn serve_metrics(
     process: &Process,
 ) -> anyhow::Result<()> {
     let registry = Registry::new();
-    let metrics = PipeMetrics::register(&registry)?;
     let admin = Admin {
+        before_scrape: register(&registry, reports)?,
         registry,
         readiness: Arc::new(|| Ok(())),
-        before_scrape: Arc::new(move || metrics.update(&reports)),
     };
     let timeouts = ClientTimeouts {
         request_head_max: Duration::from_secs(10),

@@ -63,6 +63,7 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
     let environment = Environment {
         kinesis: Arc::clone(&kinesis),
         http: http_client()?,
+        connections: anabranch_pipes::Connections::from_process(),
         function_url: Box::new(move |pipe| {
             format!("http://{}.{namespace}", function_object_name(pipe))
         }),
@@ -266,6 +267,7 @@ fn invalid(error: &str) -> PipeHealth {
         state: error.to_owned(),
         sent: 0,
         given_up: 0,
+        unmapped: 0,
         rate: None,
         last_error: None,
         blocked: None,

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_wire::shapes::{ChildShard, Record};
+use anabranch_wire::Action;
+use anabranch_wire::shapes::{ChildShard, GetRecordsInput, GetRecordsOutput, Record};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::{Event, ReadOptions, ReaderContext};
-use crate::{CallError, Kinesis};
+use super::{Event, ReadOptions, ReaderContext, polling};
+use crate::{CallError, Kinesis, Position};
 
 /// Responses that are read ahead. Each has at most 10 MiB of records, and usually far fewer.
-const READ_AHEAD: usize = 2;
+const READ_AHEAD: usize = 1;
 
 /// Reads the records of one shard in order. Reads no further while the caller does not take them. Dropping the reader
 /// stops it.
@@ -51,6 +52,22 @@ impl ShardReader {
             events,
             _task: task,
         }
+    }
+
+    /// Whether the server confirms now that `shard` has no record from `position` on.
+    pub async fn is_caught_up(
+        kinesis: &Kinesis,
+        stream: &str,
+        shard: &str,
+        position: &Position,
+    ) -> Result<bool, CallError> {
+        let input = GetRecordsInput {
+            shard_iterator: polling::iterator_at(kinesis, stream, shard, position).await?,
+            limit: Some(1),
+            ..GetRecordsInput::default()
+        };
+        let output: GetRecordsOutput = kinesis.call(Action::GetRecords, &input).await?;
+        Ok(output.records.is_empty() && output.millis_behind_latest == Some(0))
     }
 
     /// Waits for the next event. After an error, or the end of the shard, the reader has stopped.

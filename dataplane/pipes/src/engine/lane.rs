@@ -1,203 +1,399 @@
-//! Sends the records of a shard to the target, one batch after the other.
+//! Sends one batch after the other, until each record is delivered or given up.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
-use anabranch_client::timestamp;
-use anabranch_crds::desired_pipe::{BatchLimits, RetryPolicy};
-use anabranch_wire::shapes::Record;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout, timeout_at};
+use anabranch_crds::desired_pipe::BatchLimits;
+use anabranch_wire::Text;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
-use super::failure::Failure;
-use super::record_queue::{Numbered, RecordReceiver};
-use super::shard_context::{Interrupted, ShardContext};
-use crate::batch::Batch;
-use crate::retry::{GiveUpReason, Part, Step, after_refusal};
-use crate::targets::{BatchTarget, DeliveryError};
+use super::batcher::{Batcher, Decision, Limits, Moment, Shape};
+use super::feeder::Feeder;
+use super::queue::{Receiver, Signal};
+use super::run::{Run, Stop, within};
+use crate::batch::{Batch, Origin, UserRecord};
+use crate::dead_letters::Stage;
+use crate::report::Place;
+use crate::retry::{Backoff, GiveUpReason, Part, Policy, Step};
+use crate::stored::Plan;
+use crate::targets::{Confirmation, DeliveryError, Rejection, Transform, Transformed};
 
-/// The pause before refused records are sent again, or an unavailable target is tried again. It doubles each time.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// The records of one call of a transformation, as in Amazon Data Firehose.
+const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
+    records_max: 500,
+    bytes_max: 3 << 20,
+    window: Duration::ZERO,
+};
 
-/// What the lanes of a shard share.
 #[derive(Debug)]
-pub(super) struct LaneContext {
-    pub(super) shard: Arc<ShardContext>,
-    pub(super) limits: BatchLimits,
-    pub(super) retry: RetryPolicy,
-    pub(super) target: Arc<BatchTarget>,
+pub(super) struct Lane {
+    run: Arc<Run>,
+    /// Empty if the lane takes records of all shards.
+    shard: ShardHandle,
+    /// Its number among the lanes of a shard.
+    index: usize,
+    place: Place,
+    output: Output,
+    /// The files that are being written.
+    files: Option<(String, Origin)>,
 }
 
-/// Takes the numbers of records that are done.
-pub(crate) type Done = mpsc::UnboundedSender<Result<Vec<u64>, Interrupted>>;
+/// What a lane knows of its shard.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ShardHandle {
+    pub(super) id: Text,
+    /// See [`Batch::shard_key`].
+    pub(super) key: String,
+    /// Makes the reader ask the server whether the shard has more records.
+    pub(super) ask: Arc<Notify>,
+}
 
-impl LaneContext {
-    /// Sends all records of `records`, and the numbers of those that are done to `done`.
-    pub(super) async fn run(&self, mut records: RecordReceiver, done: Done) {
-        let mut next = None;
-        loop {
-            let batch = self.collect(&mut next, &mut records);
-            let Some(Some(batch)) = self.shard.stop.run_until_cancelled(batch).await else {
-                return;
-            };
-            let (numbers, batch): (Vec<u64>, Vec<Record>) = batch.into_iter().unzip();
-            let result = self.process(&batch, &numbers, &done).await;
-            if let Err(interrupted) = result {
-                // The shard's task may have stopped.
-                let _ = done.send(Err(interrupted));
-                return;
-            }
+#[derive(Debug)]
+pub(super) enum Output {
+    Target,
+    Transform(Arc<dyn Transform>, Box<Feeder>),
+}
+
+/// The batch that the last worker was sending.
+#[derive(Debug)]
+pub(super) struct Unfinished {
+    pub(super) shards: BTreeSet<Text>,
+    /// For files: their plan, and what tells the shards that they are written.
+    pub(super) files: Option<(Plan, CancellationToken)>,
+}
+
+impl Shape for Lane {
+    fn size(&self, record: &UserRecord) -> usize {
+        match &self.output {
+            Output::Target => self.run.outputs.target.size(record),
+            Output::Transform(transform, _) => transform.size(record),
         }
     }
 
-    /// Waits for the next batch. `None` if there are no more records. A batch without records ends the window of a function.
-    async fn collect(
-        &self,
-        next: &mut Option<Numbered>,
-        records: &mut RecordReceiver,
-    ) -> Option<Vec<Numbered>> {
-        let open = self.target.open_window(&self.shard.key);
-        let first = match (next.take(), open) {
-            (Some(record), _) => Some(record),
-            (None, None) => Some(records.recv().await?),
-            // `None` at the end of the window or of the shard.
-            (None, Some(window)) => {
-                let rest = window.rest(timestamp(SystemTime::now()));
-                timeout(rest, records.recv()).await.ok().flatten()
-            }
-        };
-        let first = match first {
-            Some(first) if open.is_none_or(|window| window.contains(&first.1)) => first,
-            behind => {
-                *next = behind;
-                return Some(Vec::new());
-            }
-        };
-        let window = self.target.window_of(&first.1);
-        let until = Instant::now() + self.limits.window;
-        let mut bytes = first.1.data.len();
-        let mut batch = vec![first];
-        while batch.len() < self.limits.records_max {
-            let record = match records.try_recv() {
-                Ok(record) => record,
-                Err(_) if self.limits.window.is_zero() => break,
-                Err(_) => match timeout_at(until, records.recv()).await {
-                    Ok(Some(record)) => record,
-                    _ => break,
-                },
-            };
-            bytes += record.1.data.len();
-            let is_later = window.is_some_and(|window| !window.contains(&record.1));
-            if bytes > self.limits.bytes_max || is_later {
-                *next = Some(record);
-                break;
-            }
-            batch.push(record);
+    fn window_of(&self, record: &UserRecord) -> Option<Range<i64>> {
+        self.run.outputs.target.window_of(record)
+    }
+}
+
+impl Lane {
+    pub(super) fn new(run: &Arc<Run>, shard: ShardHandle, index: usize, output: Output) -> Self {
+        Self {
+            place: run.report.new_place(),
+            run: Arc::clone(run),
+            shard,
+            index,
+            output,
+            files: None,
         }
-        Some(batch)
     }
 
-    /// Sends a batch until each record is taken or given up.
-    async fn process(
-        &self,
-        records: &[Record],
-        numbers: &[u64],
-        done: &Done,
-    ) -> Result<(), Interrupted> {
-        let _counted = self.target.is_function().then(|| self.shard.report.batch());
-        let finish = |start: usize, end: usize| {
-            if start < end {
-                // The shard's task may have stopped.
-                let _ = done.send(Ok(numbers[start..end].to_vec()));
-            }
-        };
-        // The records that the target has taken. Transformed records are not finished here, but by the next lane.
-        let take = |start: usize, end: usize| {
-            if self.target.is_transformation() {
-                return 0;
-            }
-            finish(start, end);
-            end.saturating_sub(start)
-        };
-        let batch = Batch {
-            records,
-            numbers,
-            ..self.shard.batch()
-        };
-        // The next step is the last one.
-        let mut steps = vec![Step::Send(Part::new(0, records.len()))];
-        let mut backoff = BACKOFF_MIN;
-        let mut last_error = String::new();
-        while let Some(step) = steps.pop() {
-            let part = match step {
-                Step::Send(part) => part,
-                Step::Retry(part) => {
-                    self.shard.pause(backoff).await?;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
-                    let refused = batch.part(part.start, part.end);
-                    if part.len() == 1 && self.shard.is_skipped(&refused) {
-                        let reason = GiveUpReason::RetryAttemptsExhausted;
-                        steps.push(Step::GiveUp(part, reason));
-                        continue;
-                    }
-                    part
+    /// Sends the records of `queue`, until its shard ends or the pipe stops.
+    pub(super) async fn run(
+        mut self,
+        mut queue: Receiver,
+        unfinished: Option<Unfinished>,
+    ) -> Result<(), Stop> {
+        let (planned, mut files) =
+            unfinished.map_or((None, None), |it| (Some(it.shards), it.files));
+        let mut batcher = Batcher::new(self.limits(), planned);
+        while !self.run.tasks.stop.is_cancelled() {
+            let moment = Moment {
+                now: Instant::now(),
+                millis: self.run.services.now(),
+                has_more: !queue.is_empty(),
+                memory_max: queue.batch_memory_max(),
+                open_window: self.run.outputs.target.open_window(&self.shard.key),
+            };
+            match batcher.decide(&self, &moment) {
+                Decision::Send(records) => {
+                    self.process(records).await?;
+                    queue.keep(batcher.memory());
                 }
-                Step::GiveUp(part, reason) => {
-                    let failure = Failure {
-                        reason,
-                        refusals: part.refusals,
-                        error: &last_error,
+                Decision::Resume(records) => {
+                    self.resume(records, files.take()).await?;
+                    queue.keep(0);
+                }
+                Decision::EndWindow => self.process(Vec::new()).await?,
+                Decision::Ask => self.shard.ask.notify_one(),
+                Decision::Reached(signal) => {
+                    let is_last = matches!(signal, Signal::End(_)) && !self.shard.id.is_empty();
+                    self.reached(signal).await?;
+                    if is_last {
+                        return Ok(());
+                    }
+                }
+                Decision::Wait(until) => {
+                    let next = self.run.tasks.unless_stopped(queue.recv());
+                    let next = match until {
+                        Some(until) => timeout_at(until, next).await.ok(),
+                        None => Some(next.await),
                     };
-                    let given_up = batch.part(part.start, part.end);
-                    self.shard.give_up(&given_up, failure).await?;
-                    finish(part.start, part.end);
-                    backoff = BACKOFF_MIN;
-                    continue;
-                }
-            };
-            let of_part = batch.part(part.start, part.end);
-            match self.target.send(&of_part).await {
-                Ok(()) => {
-                    let taken = take(part.start, part.end);
-                    self.shard.report.sent(&self.shard.report_key, taken);
-                    backoff = BACKOFF_MIN;
-                }
-                Err(DeliveryError::Superseded) => return Err(Interrupted::Superseded),
-                Err(DeliveryError::Unavailable(error)) => {
-                    let shard = &self.shard.report_key;
-                    self.shard.report.trouble(shard, None, &error);
-                    steps.push(Step::Send(part));
-                    self.shard.pause(backoff).await?;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
-                }
-                Err(DeliveryError::Refused { refused, message }) => {
-                    let next = after_refusal(part, refused, self.retry, of_part.age());
-                    // The records between the next steps are done.
-                    let (mut taken, mut from) = (0, part.start);
-                    for left in next.iter().map(Step::part) {
-                        taken += take(from, left.start);
-                        from = left.end;
+                    if let Some(item) = next {
+                        batcher.push(item?.ok_or(Stop::Stopped)?);
                     }
-                    taken += take(from, part.end);
-                    if taken > 0 {
-                        self.shard.report.sent(&self.shard.report_key, taken);
-                    }
-                    // Only a record that stands alone is known to be at fault.
-                    if let Some(Step::Retry(stuck)) = next.first() {
-                        let record = match batch.part(stuck.start, stuck.end) {
-                            Batch { records: [], .. } => "(end of a window)",
-                            batch => batch.first_sequence_number(),
-                        };
-                        self.shard
-                            .report
-                            .trouble(&self.shard.report_key, Some(record), &message);
-                    }
-                    last_error = message;
-                    steps.extend(next.into_iter().rev());
                 }
             }
+        }
+        Err(Stop::Stopped)
+    }
+
+    fn limits(&self) -> Limits {
+        let (batch, takes) = match &self.output {
+            Output::Target => (self.run.pipe().batch, self.run.capabilities),
+            Output::Transform(transform, _) => (TRANSFORM_LIMITS, transform.capabilities()),
+        };
+        Limits {
+            batch: BatchLimits {
+                records_max: batch.records_max.min(takes.records_max),
+                ..batch
+            },
+            size_max: takes.bytes_max,
+        }
+    }
+
+    async fn reached(&mut self, signal: Signal) -> Result<(), Stop> {
+        match (&mut self.output, signal) {
+            (Output::Transform(_, feeder), signal) => feeder.signal(signal).await?,
+            // The shard's task may have stopped.
+            (Output::Target, Signal::End(answer)) => answer.send(()).unwrap_or_default(),
+            (Output::Target, _) => {}
         }
         Ok(())
     }
+
+    async fn resume(
+        &mut self,
+        records: Vec<UserRecord>,
+        files: Option<(Plan, CancellationToken)>,
+    ) -> Result<(), Stop> {
+        self.files = (files.as_ref()).map(|(plan, _)| (plan.name.clone(), plan.origin()));
+        if records.is_empty() {
+            self.close_plan();
+        } else {
+            self.process(records).await?;
+        }
+        if let Some((_, done)) = files {
+            done.cancel();
+        }
+        Ok(())
+    }
+
+    /// Sends a batch until each record is delivered or given up. A batch without records ends the open window.
+    async fn process(&mut self, records: Vec<UserRecord>) -> Result<(), Stop> {
+        let run = Arc::clone(&self.run);
+        let (policy, stage, needs_function) = match self.output {
+            Output::Target => (run.policy(), run.stage_at_target(), run.calls_function()),
+            Output::Transform(..) => (run.transform_policy(), Stage::DECODED, true),
+        };
+        let _counted = needs_function.then(|| run.report.batch());
+        // The next step is the last one.
+        let mut steps = vec![Step::Send(Part::new(records))];
+        let mut backoff = Backoff::default();
+        let mut is_in_order = true;
+        while let Some(step) = steps.pop() {
+            let mut part = match step {
+                Step::GiveUp(part, reason) => {
+                    run.give_up(self.place, &part, reason, stage).await?;
+                    backoff = Backoff::default();
+                    continue;
+                }
+                _ if run.tasks.stop.is_cancelled() => return Err(Stop::Stopped),
+                Step::Send(part) => part,
+                Step::Retry(part) => {
+                    self.report_blocked(&part);
+                    run.pause(&mut backoff).await?;
+                    part
+                }
+            };
+            if let Some((first, reason)) = self.abandoned(&mut part, &policy) {
+                steps.extend((!part.records.is_empty()).then_some(Step::Send(part)));
+                steps.push(Step::GiveUp(first, reason));
+                continue;
+            }
+            match self.call(&part).await? {
+                Ok(()) => {
+                    self.delivered(&part.records, is_in_order);
+                    self.close_plan();
+                    run.report.clear(self.place);
+                    backoff = Backoff::default();
+                }
+                Err(DeliveryError::Record(rejection)) => {
+                    is_in_order &= !matches!(rejection, Rejection::Only(_));
+                    let remainder = policy.after_rejection(part, rejection);
+                    self.delivered(&remainder.delivered, is_in_order);
+                    let sends = remainder.steps.iter();
+                    if sends.filter(|it| !matches!(it, Step::GiveUp(..))).count() > 1 {
+                        self.files = None;
+                    }
+                    steps.extend(remainder.steps.into_iter().rev());
+                }
+                Err(error) => {
+                    if let DeliveryError::TargetAfter(count @ 1.., _) = error {
+                        let confirmed = count.min(part.records.len().saturating_sub(1));
+                        self.delivered(&part.take_first(confirmed).records, is_in_order);
+                        backoff = Backoff::default();
+                    }
+                    run.outage(self.place, &error, &mut backoff).await?;
+                    steps.push(Step::Send(part));
+                }
+            }
+        }
+        self.close_plan();
+        Ok(())
+    }
+
+    /// Takes the first records of `part` if they are too old, or if a user has skipped the first one.
+    fn abandoned(
+        &self,
+        part: &mut Part<UserRecord>,
+        policy: &Policy,
+    ) -> Option<(Part<UserRecord>, GiveUpReason)> {
+        let rejections = part.verdict.rejections;
+        let first = &part.records.first()?.sequence_number;
+        if rejections > 0 && self.run.report.is_skipped(first) {
+            return Some((part.take_first(1), GiveUpReason::RetryAttemptsExhausted));
+        }
+        let is_old = |record: &&UserRecord| policy.is_expired(rejections, self.run.age(record));
+        let old = part.records.iter().take_while(is_old).count();
+        (old > 0).then(|| {
+            let mut old = part.take_first(old);
+            if rejections == 0 {
+                "the record is older than retry.maxAge".clone_into(&mut old.verdict.reason);
+            }
+            (old, GiveUpReason::RecordAgeExceeded)
+        })
+    }
+
+    fn report_blocked(&self, part: &Part<UserRecord>) {
+        let (shard, record) = match part.records.first() {
+            Some(first) => (&first.shard, first.sequence_number.to_string()),
+            None => (&self.shard.id, self.window_name()),
+        };
+        (self.run).blocked(self.place, shard, &record, &part.verdict.reason);
+    }
+
+    /// Stands for the end of the open window in the status and in `anabranch pipe skip`.
+    fn window_name(&self) -> String {
+        let window = self.run.outputs.target.open_window(&self.shard.key);
+        let end = window.map_or(0, |it| it.end / 1000);
+        format!("(end of a window, {end})")
+    }
+
+    /// The outer error ends the lane, and the inner one is the answer of the target.
+    async fn call(&mut self, part: &Part<UserRecord>) -> Result<Result<(), DeliveryError>, Stop> {
+        let records = &part.records[..];
+        if matches!(self.output, Output::Target) {
+            self.store_plan(records).await?;
+        }
+        let (name, origin) = self.files.clone().unwrap_or_default();
+        let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
+        let batch = Batch {
+            source: &run.source,
+            shard: &shard.id,
+            shard_key: &shard.key,
+            records,
+            name: &name,
+            origin,
+        };
+        if let Output::Transform(transform, feeder) = &mut self.output {
+            return transform_batch(&**transform, feeder, &batch).await;
+        }
+        let (target, limit) = (&run.outputs.target, run.capabilities.timeout);
+        let is_rejected_end = records.is_empty() && part.verdict.rejections > 0;
+        if is_rejected_end && run.report.is_skipped(&self.window_name()) {
+            return Ok(within(limit, target.discard_window(&shard.key)).await);
+        }
+        Ok(within(limit, target.send(&batch)).await)
+    }
+
+    /// Stores which records the target is about to get, if a later worker has to send exactly these again.
+    async fn store_plan(&mut self, records: &[UserRecord]) -> Result<(), Stop> {
+        let journal = &self.run.journal;
+        match self.run.capabilities.confirmation {
+            Confirmation::Response | Confirmation::Checkpoint => return Ok(()),
+            Confirmation::SameBatch => {
+                let end = records.last().map(UserRecord::checkpoint);
+                journal.ledger().sending(&self.shard.id, self.index, end);
+            }
+            Confirmation::Files => {
+                let new = || (file_name(self.run.services.now()), Origin::New);
+                let (name, origin) = self.files.get_or_insert_with(new);
+                let lasts = records.chunk_by(|a, b| a.shard == b.shard);
+                let lasts = lasts.filter_map(<[UserRecord]>::last);
+                let mut ends = BTreeMap::new();
+                ends.extend(lasts.map(|it| (it.shard.to_string(), it.checkpoint())));
+                journal.ledger().set_plan(Some(Plan {
+                    name: name.clone(),
+                    ends,
+                    paths: (*origin != Origin::ResumedFromOldPaths).then_some(Plan::PATHS),
+                }));
+            }
+        }
+        journal.flush().await
+    }
+
+    fn close_plan(&mut self) {
+        if self.run.writes_files() && matches!(self.output, Output::Target) {
+            self.files = None;
+            self.run.journal.ledger().set_plan(None);
+        }
+    }
+
+    /// Transformed records are not finished here, but by the next lane.
+    fn delivered(&self, records: &[UserRecord], is_in_order: bool) {
+        if records.is_empty() || !matches!(self.output, Output::Target) {
+            return;
+        }
+        let run = &self.run;
+        let target = run.checkpoint_target();
+        (run.journal.ledger()).delivered(self.index, records, is_in_order, target);
+        run.delivered.fetch_add(records.len() as u64, Relaxed);
+        run.report.sent(records.len() as u64);
+        if let Some((total, sentence)) = run.outputs.target.unmapped() {
+            run.report.unmapped(total, sentence);
+        }
+    }
+}
+
+/// Hands on the results before the first failed one, so that the order stays.
+async fn transform_batch(
+    transform: &dyn Transform,
+    feeder: &mut Feeder,
+    batch: &Batch<'_>,
+) -> Result<Result<(), DeliveryError>, Stop> {
+    let limit = transform.capabilities().timeout;
+    let mut results = match within(limit, transform.transform(batch)).await {
+        Ok(results) => results.into_iter(),
+        Err(error) => return Ok(Err(error)),
+    };
+    let (mut changed, mut answer) = (Vec::new(), Ok(()));
+    for (offset, record) in batch.records.iter().enumerate() {
+        let missing = || Transformed::Failed("the function returned no result".to_owned());
+        let pieces = match results.next().unwrap_or_else(missing) {
+            Transformed::Data(data) => feeder.run.intake.split_transformed(record, data),
+            Transformed::Dropped => Vec::new(),
+            Transformed::Failed(reason) => {
+                answer = Err(DeliveryError::Record(Rejection::From(offset, reason)));
+                break;
+            }
+        };
+        if pieces.len() != 1 {
+            feeder.run.journal.ledger().replace(record, pieces.len());
+        }
+        changed.extend(pieces);
+    }
+    feeder.feed(changed).await?;
+    Ok(answer)
+}
+
+/// Sorts by time, and is different for each plan.
+fn file_name(now: i64) -> String {
+    let now = jiff::Timestamp::from_millisecond(now).unwrap_or_default();
+    let now = now.strftime("%Y%m%dT%H%M%SZ");
+    format!("{now}-{:08x}", fastrand::u32(..))
 }

@@ -1,20 +1,33 @@
-//! Runs pipes.
+//! Runs pipes. ADR 21 has the reasons.
 //!
 //! ```text
-//! Worker: takes leases ─► PipeTask: follows splits and merges ─► ShardTask: reads, filters, keeps the position
-//!                                                                    │ one lane for each parallel batch,
-//!                                                                    │ and one in front of it that transforms the records
-//!                                                                    ▼
-//!                                                                  Lane: batches, sends, retries, halves, gives up
+//! Worker ─► PipeTask ─► ShardTask ─► Route ─► [Lane ─► transform] ─► Feeder ─► Lane ─► Target
+//! leases    splits,     reads        decodes,                        checks    batches, retries,
+//!           merges                   filters                                   dead-letters
 //! ```
+//!
+//! A shard has one lane for each parallel batch. With a file target, all shards feed the same lane.
+//!
+//! The decisions are pure: `assignment` (leases), `batcher` (batches, plans and windows), `retry`, `progress` and `ledger`.
+//! Everything outside is behind [`services::Services`] and `StateStore`, so that `simulation` can run the rest unchanged.
 
-pub(crate) mod failure;
-pub(crate) mod lane;
+mod batcher;
+mod budget;
+mod feeder;
+pub(crate) mod intake;
+mod journal;
+mod lane;
+mod ledger;
 mod pipe_task;
 mod progress;
-pub(crate) mod record_queue;
-pub(crate) mod shard_context;
+mod queue;
+mod replay_task;
+mod route;
+mod run;
+mod services;
 mod shard_task;
+#[cfg(test)]
+mod simulation;
 mod worker;
 
 pub(crate) use pipe_task::parse_start;

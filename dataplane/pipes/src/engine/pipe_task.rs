@@ -1,470 +1,419 @@
 //! Runs one pipe: follows the shards of its stream through splits and merges, and stores the positions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use anabranch_client::{
-    CallError, Position, ReadOptions, ReadOrder, ShardReader, StreamStart, list_shards,
-    select_shards, stream_summary,
-};
-use anabranch_consumers::Lease as ShardPosition;
-use anabranch_crds::{DesiredPipe, pipe};
-use anabranch_wire::pipe_state::PipeLease;
-use anabranch_wire::shapes::{ChildShard, Shard, StreamDescriptionSummary};
+use anabranch_client::{Position, ReadOrder, StreamStart, select_shards};
+use anabranch_consumers::PIPE_POSITIONS;
+use anabranch_wire::Text;
+use anabranch_wire::pipe_state::{PipeEntries, PipeLease, WINDOWS};
+use anabranch_wire::shapes::{ChildShard, Shard};
+use serde_json::Value;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::failure::FailureStream;
-use super::lane::LaneContext;
-use super::shard_context::{Interrupted, ShardContext};
-use super::shard_task::{self, ShardEnd, ShardTask, Sink, Transformation};
+use super::budget::Budget;
+use super::intake::Intake;
+use super::journal::{Journal, Owner};
+use super::lane::ShardHandle;
+use super::ledger::{InTarget, Ledger, Resume};
+use super::replay_task;
+use super::route::{FileLane, Route};
+use super::run::{Run, Stop, Tasks, within};
+use super::services::Services;
+use super::shard_task::ShardTask;
 use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
-use crate::environment::Environment;
-use crate::files::{
-    FileInput, FileLane, FileTarget, FileWriter, PLAN_TIMEOUT, Plan, TRANSFORMED_PLAN_TIMEOUT,
-    WriterContext,
+use crate::report::{Cause, PipeReport};
+use crate::state::PipeState;
+use crate::stored::{
+    AT_TIMESTAMP, Plan, PositionBuilder, ReplayOrder, StoredPosition, TRIM_HORIZON,
 };
-use crate::filter::Filter;
-use crate::report::PipeReport;
-use crate::state::{AT_TIMESTAMP, PipeState, PositionBuilder, ReadError, TRIM_HORIZON, WriteError};
-use crate::targets::{BatchTarget, FunctionTarget, WindowTarget};
+use crate::targets::DeliveryError;
 
 /// How often changed positions are stored. After a crash, at most this much is sent again.
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the positions of expired shards are removed.
+const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
 /// How long a stop waits for batches that are being sent.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a target may take to open, and to say what it has.
+const OPEN_TIMEOUT: Duration = Duration::from_mins(2);
+/// A start that takes longer is reported.
+const START_QUIET: Duration = Duration::from_secs(5);
 /// The pause after an error, before the pipe starts again.
 const BACKOFF: Duration = Duration::from_secs(2);
-/// Records of all shards that wait for the writer of files.
-const FILE_INPUTS: usize = 1_000;
 
 pub(super) struct PipeTask {
     pub(super) configured: Arc<ConfiguredPipe>,
     pub(super) worker: String,
     pub(super) lease: PipeLease,
     pub(super) state: PipeState,
-    pub(super) environment: Arc<Environment>,
+    pub(super) services: Arc<dyn Services>,
+    pub(super) budget: Arc<Budget>,
     pub(super) report: Arc<PipeReport>,
+    pub(super) replay: watch::Receiver<Option<ReplayOrder>>,
 }
 
-/// Why a pipe does not run.
-#[derive(Debug)]
-enum Stop {
-    /// Another worker has the pipe, or it was moved.
-    LeaseLost,
-    /// The text says what to do.
-    Problem(String),
-}
-
-impl From<CallError> for Stop {
-    fn from(error: CallError) -> Self {
-        let hint = error.hint().map(|hint| format!(" ({hint})"));
-        Self::Problem(format!("{error}{}", hint.unwrap_or_default()))
-    }
-}
-
-impl From<ReadError> for Stop {
-    fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Unreadable(_) => Self::Problem(error.to_string()),
-            ReadError::Call(error) => error.into(),
-        }
-    }
-}
-
-impl From<WriteError> for Stop {
-    fn from(error: WriteError) -> Self {
-        match error {
-            WriteError::LeaseLost => Self::LeaseLost,
-            WriteError::Call(error) => error.into(),
-        }
-    }
-}
-
-/// The shards of the stream, and how far each is processed.
+/// The shards of a running pipe.
 struct Shards {
-    source: Arc<Source>,
+    run: Arc<Run>,
     builder: PositionBuilder,
+    generation: u64,
     start: StreamStart,
     order: ReadOrder,
-    positions: BTreeMap<String, ShardPosition>,
-    /// Shards whose position has changed since it was stored.
-    changed: BTreeSet<String>,
-    /// Whether the writer of files stores the positions, together with its plans.
-    has_file_writer: bool,
+    /// What the last owner has left for the shards that have not started.
+    stored: BTreeMap<String, StoredPosition>,
+    files: Option<FileLane>,
+    ended: mpsc::UnboundedSender<(Text, Vec<ChildShard>)>,
 }
+
+type Ended = mpsc::UnboundedReceiver<(Text, Vec<ChildShard>)>;
 
 impl PipeTask {
     /// Runs the pipe until `stop` is cancelled or the lease is lost.
     pub(super) async fn run(self, stop: CancellationToken) {
+        let pipe = &self.configured.pipe.name;
+        let mut is_restart = false;
         loop {
-            let ended = self.run_once(&stop).await;
-            match ended {
-                Ok(()) => return self.report.stopped(None),
-                Err(Stop::LeaseLost) => {
-                    info!(
-                        pipe = self.pipe().name,
-                        "another worker runs the pipe, or it was moved"
-                    );
-                    return self.report.stopped(None);
+            let problem = match self.run_once(&stop, is_restart).await {
+                _ if stop.is_cancelled() => break,
+                Stop::LeaseLost => {
+                    info!(pipe, "another worker runs the pipe, or it was moved");
+                    break;
                 }
-                Err(Stop::Problem(problem)) => {
-                    warn!(pipe = self.pipe().name, problem, "pipe stopped, retrying");
-                    self.report.stopped(Some(problem));
-                }
-            }
+                Stop::Superseded => "the target has another position than expected".to_owned(),
+                Stop::Stopped => "a task has ended early".to_owned(),
+                Stop::Problem(problem) => problem,
+            };
+            warn!(pipe, problem, "pipe stopped, retrying");
+            self.report.stopped(Some(problem));
+            is_restart = true;
             if stop.run_until_cancelled(sleep(BACKOFF)).await.is_none() {
                 return;
             }
         }
+        self.report.stopped(None);
     }
 
-    fn pipe(&self) -> &DesiredPipe {
-        &self.configured.pipe
+    async fn run_once(&self, stop: &CancellationToken, is_restart: bool) -> Stop {
+        let tasks = Tasks::new(stop);
+        let _aborts = tasks.abort.clone().drop_guard();
+        let mut journal = None;
+        let running = async {
+            let (shards, ended) = self.start_loudly(&tasks, is_restart).await?;
+            journal = Some(Arc::clone(&shards.run.journal));
+            self.report.started();
+            shards.follow(ended).await
+        };
+        if let Err(error) = tasks.unless_stopped(running).await.and_then(|it| it) {
+            tasks.fail(error);
+        }
+        // The batches that are being sent can end.
+        tasks.tracker.close();
+        let _ = timeout(STOP_TIMEOUT, tasks.tracker.wait()).await;
+        tasks.abort.cancel();
+        tasks.tracker.wait().await;
+        let failure = tasks.take_failure().unwrap_or(Stop::Stopped);
+        match journal.filter(|_| !matches!(failure, Stop::LeaseLost)) {
+            Some(journal) => journal.flush().await.err().unwrap_or(failure),
+            None => failure,
+        }
     }
 
-    async fn run_once(&self, stop: &CancellationToken) -> Result<(), Stop> {
-        let filter = Filter::parse(&self.pipe().filter).map_err(Stop::Problem)?;
-        let filter = Arc::new(filter);
-        let kinesis = &self.environment.kinesis;
-        let summary = stream_summary(kinesis, &self.pipe().stream).await?;
+    /// Starts the pipe, and reports it if that takes long.
+    async fn start_loudly(
+        &self,
+        tasks: &Arc<Tasks>,
+        is_restart: bool,
+    ) -> Result<(Shards, Ended), Stop> {
+        let mut starting = Box::pin(self.start(tasks, is_restart));
+        if let Ok(started) = timeout(START_QUIET, &mut starting).await {
+            return started;
+        }
+        let place = self.report.new_place();
+        (self.report).trouble(place, Cause::Target, "the pipe has not started yet");
+        let started = starting.await;
+        self.report.clear(place);
+        started
+    }
+
+    async fn start(&self, tasks: &Arc<Tasks>, is_restart: bool) -> Result<(Shards, Ended), Stop> {
+        let pipe = &self.configured.pipe;
+        crate::filter::Filter::parse(&pipe.filter).map_err(Stop::Problem)?;
+        let summary = self.services.summary(&pipe.stream).await?;
         if summary.stream_status == "CREATING" {
             // It does not have all of its shards yet.
-            let problem = format!("the stream {} is being created", self.pipe().stream);
+            let problem = format!("the stream {} is being created", pipe.stream);
             return Err(Stop::Problem(problem));
         }
-        let known = list_shards(kinesis, &self.pipe().stream).await?;
-        let mut shards = self.shards(&summary).await?;
-        let (positions, mut processed) = mpsc::unbounded_channel();
-        let mut tasks = JoinSet::new();
-        let ready = shards
-            .order
-            .start(&select_shards(shards.start.position(), &known));
-        let mut ready = shards.skip_finished(ready, &known);
-        let destination = self.destination(&shards, &ready).await?;
-        shards.has_file_writer = matches!(destination, Destination::Files { .. });
-        // From now on, the pipe is a consumer with a lag.
-        shards.set_starts(&ready);
-        self.store(&mut shards).await?;
-        let mut ticks = interval(STORE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut is_running = false;
-        loop {
-            // No shard starts, and the pipe is not reported as running, until the positions of all were read.
-            let mut starting = Vec::new();
-            for shard in std::mem::take(&mut ready) {
-                let context = Arc::new(self.context(&shards, &shard, stop));
-                let task = ShardTask {
-                    reader: self.read(&shards, &context, &destination).await?,
-                    filter: Arc::clone(&filter),
-                    transformation: self.transformation(&context),
-                    sink: destination.sink(self.pipe(), &context),
-                    shard: context,
-                    positions: positions.clone(),
-                };
-                starting.push((shard, task));
-            }
-            if !std::mem::replace(&mut is_running, true) {
-                self.report.stopped(None);
-            }
-            for (shard, task) in starting {
-                tasks.spawn(async move { (shard, task.run().await) });
-            }
-            tokio::select! {
-                () = stop.cancelled() => {
-                    // The batches that are being sent can end.
-                    let ending = async { while tasks.join_next().await.is_some() {} };
-                    let _ = timeout(STOP_TIMEOUT, ending).await;
-                    shards.advance(&mut processed);
-                    return self.store(&mut shards).await;
-                }
-                _ = ticks.tick() => {
-                    shards.advance(&mut processed);
-                    self.store(&mut shards).await?;
-                }
-                Some(ended) = tasks.join_next() => {
-                    let (shard, end) = ended.map_err(|error| Stop::Problem(error.to_string()))?;
-                    match end {
-                        ShardEnd::Finished(children) => {
-                            shards.advance(&mut processed);
-                            shards.set(&shard, ShardPosition::SHARD_END);
-                            // Before its children, whose lag counts only from here on.
-                            self.store(&mut shards).await?;
-                            ready = shards.order.finish(&shard, &children);
-                        }
-                        ShardEnd::Interrupted(Interrupted::Superseded) => return Err(Stop::LeaseLost),
-                        ShardEnd::Interrupted(Interrupted::Stopped) if stop.is_cancelled() => {}
-                        ShardEnd::Interrupted(Interrupted::Stopped) => {
-                            let problem = format!("the task of {shard} has failed: see the log");
-                            return Err(Stop::Problem(problem));
-                        }
-                        ShardEnd::Failed(error) => return Err(error.into()),
-                    }
-                }
-            }
+        let owner = Owner {
+            state: self.state.clone(),
+            pipe: pipe.name.clone(),
+            lease: self.lease.clone(),
+        };
+        let mut revision = Value::Null;
+        if is_restart {
+            // A write of the last run may still be on its way, with the same lease.
+            owner.write(&mut revision, PipeEntries::new()).await?;
         }
-    }
-
-    async fn shards(&self, summary: &StreamDescriptionSummary) -> Result<Shards, Stop> {
-        let source = Source::new(self.pipe(), summary);
+        let progress = self.state.progress(&pipe.name).await?;
+        let known = self.services.shards(&pipe.stream).await?;
         let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
         let created = summary.stream_creation_timestamp.as_millis() / 1000;
         let builder = PositionBuilder {
-            pipe: self.pipe().name.clone(),
+            pipe: pipe.name.clone(),
             worker: self.worker.clone(),
-            stream: format!("{account}:{}:{created}", self.pipe().stream),
+            stream: format!("{account}:{}:{created}", pipe.stream),
         };
-        let positions = self.state.positions(&self.pipe().name).await?;
-        let by_shard = positions.into_iter().filter_map(|position| {
-            let (stream, shard) = position.key.rsplit_once(':')?;
-            // Those of a deleted stream with the same name mean nothing here.
-            (stream == builder.stream).then(|| (shard.to_owned(), position.clone()))
-        });
+        let ledger = Ledger::new(builder.clone(), progress.plan.clone());
+        let journal = Arc::new(Journal::new(Some(owner), ledger, revision));
+        let run = self
+            .open(Source::new(pipe, &summary), journal, tasks)
+            .await?;
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
-        Ok(Shards {
-            positions: by_shard.collect(),
-            source: Arc::new(source),
+        let (sender, ended) = mpsc::unbounded_channel();
+        let mut shards = Shards {
+            run,
             builder,
-            start: StreamStart::new(&self.pipe().stream, start),
+            generation: self.lease.generation,
+            start: StreamStart::new(&pipe.stream, start),
             order: ReadOrder::default(),
-            changed: BTreeSet::new(),
-            has_file_writer: false,
-        })
-    }
-
-    /// Starts to read a shard after its last processed record.
-    async fn read(
-        &self,
-        shards: &Shards,
-        context: &ShardContext,
-        destination: &Destination,
-    ) -> Result<ShardReader, Stop> {
-        let shard = context.id.as_str();
-        let written = match destination {
-            Destination::Batches(target) => target.position(&context.key).await,
-            Destination::Files { .. } => Ok(None),
+            stored: BTreeMap::new(),
+            files: None,
+            ended: sender,
         };
-        let written = written.map_err(|error| Stop::Problem(error.to_string()))?;
-        let stored = shards.positions.get(shard);
-        let stored = stored.map(|position| position.checkpoint.clone());
-        let stored =
-            stored.filter(|checkpoint| checkpoint.starts_with(|it: char| it.is_ascii_digit()));
-        // Both have the same number of digits. The target knows better what it has, except for records that were given up.
-        let position = match written.max(stored) {
-            Some(number) => Position::After(number),
-            None => {
-                shards
-                    .start
-                    .in_shard(&self.environment.kinesis, shard)
-                    .await?
-            }
-        };
-        let options = ReadOptions {
-            stream: self.pipe().stream.clone(),
-            from: position,
-            follow: true,
-            // The server pushes the records.
-            poll_interval: Duration::ZERO,
-            // The creation time 0 stands for a pipe, which needs no registration.
-            consumer_arn: Some(format!(
-                "{}/consumer/{}:0",
-                shards.source.stream_arn,
-                self.pipe().name
-            )),
-        };
-        let kinesis = Arc::clone(&self.environment.kinesis);
-        Ok(ShardReader::start(kinesis, options, shard))
-    }
-
-    fn context(&self, shards: &Shards, shard: &str, stop: &CancellationToken) -> ShardContext {
-        let failures = self.pipe().failure_stream.as_ref();
-        ShardContext {
-            source: Arc::clone(&shards.source),
-            id: shard.to_owned(),
-            report_key: shard.to_owned(),
-            key: format!("{}#{}", shards.builder.key(shard), self.lease.generation),
-            failures: failures.map(|stream| FailureStream {
-                kinesis: Arc::clone(&self.environment.kinesis),
-                stream: stream.clone(),
-            }),
-            report: Arc::clone(&self.report),
-            stop: stop.clone(),
-        }
-    }
-
-    fn transformation(&self, shard: &ShardContext) -> Option<Transformation> {
-        let function = self.pipe().transform.as_ref()?;
-        Some(Transformation {
-            shard: shard.for_transformation(),
-            retry: self.pipe().retry,
-            function: FunctionTarget::new(self.pipe(), function, &self.environment),
-        })
-    }
-
-    /// Opens the target. `ready` are the shards that are read first.
-    async fn destination(&self, shards: &Shards, ready: &[String]) -> Result<Destination, Stop> {
-        let files = FileTarget::open(&self.configured).await;
-        let Some(target) = files.map_err(Stop::Problem)? else {
-            let target = BatchTarget::new(&self.configured, &self.environment);
-            let target = self.with_windows(target.map_err(Stop::Problem)?);
-            return Ok(Destination::Batches(Arc::new(target)));
-        };
-        let context = WriterContext {
-            lease: self.lease.clone(),
+        let plan = shards.take_stored(progress.positions, progress.plan, &known);
+        let roots = (shards.order).start(&select_shards(shards.start.position(), &known));
+        // No shard starts until the positions of all were read.
+        let ready = shards.prepare(roots, &known).await?;
+        // The records of other shards have expired.
+        let plan = plan.map(|mut plan| {
+            (plan.ends).retain(|shard, _| ready.iter().any(|it| it.shard.id == shard.as_str()));
+            plan
+        });
+        // From now on, the pipe is a consumer with a lag.
+        shards.run.journal.flush().await?;
+        shards.files = FileLane::start(&shards.run, plan);
+        shards.read(ready);
+        let run = Arc::clone(&shards.run);
+        let replays = replay_task::Replays {
+            builder: shards.builder.clone(),
+            generation: self.lease.generation,
             state: self.state.clone(),
-            positions: shards.builder.clone(),
-            limits: self.pipe().batch,
+            orders: self.replay.clone(),
         };
-        let plan = self.state.files(&self.pipe().name).await?;
-        let target = Arc::new(target);
-        let writer = FileWriter::new(Arc::clone(&target), context, plan, ready);
-        let (inputs, receiver) = mpsc::channel(FILE_INPUTS);
-        let (plan, is_plan_done) = (writer.plan(), writer.plan_done());
-        let mut task = JoinSet::new();
-        task.spawn(writer.run(receiver));
-        Ok(Destination::Files {
-            target,
-            inputs,
-            plan,
-            is_plan_done,
-            _task: task,
-        })
+        tasks.spawn(replays.run(run));
+        Ok((shards, ended))
     }
 
-    /// Adds the tumbling window of the function.
-    fn with_windows(&self, target: BatchTarget) -> BatchTarget {
-        let length = self
-            .pipe()
-            .function()
-            .and_then(pipe::FunctionTarget::window);
-        match (target, length) {
-            (BatchTarget::Function(function), Some(length)) => {
-                BatchTarget::Window(Box::new(WindowTarget {
-                    function,
-                    length,
-                    pipe: self.pipe().name.clone(),
-                    lease: self.lease.clone(),
-                    state: self.state.clone(),
-                    shards: Mutex::default(),
-                }))
-            }
-            (target, _) => target,
-        }
-    }
-
-    /// Stores the positions that have changed.
-    async fn store(&self, shards: &mut Shards) -> Result<(), Stop> {
-        if shards.changed.is_empty() {
-            return Ok(());
-        }
-        let changed: Vec<_> = shards
-            .changed
-            .iter()
-            .filter_map(|shard| shards.positions.get(shard).cloned())
-            .collect();
-        let lease = (self.pipe().name.as_str(), &self.lease);
-        self.state.store(lease, &changed, None).await?;
-        shards.changed.clear();
-        Ok(())
+    async fn open(
+        &self,
+        source: Source,
+        journal: Arc<Journal>,
+        tasks: &Arc<Tasks>,
+    ) -> Result<Arc<Run>, Stop> {
+        let opening = self.services.open(&self.configured, journal.clone());
+        let outputs = within(OPEN_TIMEOUT, opening).await.map_err(problem)?;
+        let capabilities = outputs.target.capabilities();
+        let intake = Intake::new(&self.configured.pipe, capabilities.unit);
+        Ok(Arc::new(Run {
+            configured: Arc::clone(&self.configured),
+            source,
+            services: Arc::clone(&self.services),
+            budget: Arc::clone(&self.budget),
+            report: Arc::clone(&self.report),
+            outputs,
+            capabilities,
+            intake: Arc::new(intake.map_err(Stop::Problem)?),
+            journal,
+            tasks: Arc::clone(tasks),
+            is_replay: false,
+            delivered: AtomicU64::new(0),
+            given_up: AtomicU64::new(0),
+        }))
     }
 }
 
-/// The target of a running pipe.
-enum Destination {
-    Batches(Arc<BatchTarget>),
-    Files {
-        target: Arc<FileTarget>,
-        inputs: mpsc::Sender<FileInput>,
-        /// The files that the last worker was writing.
-        plan: Plan,
-        is_plan_done: watch::Receiver<bool>,
-        /// Stops the writer with the pipe.
-        _task: JoinSet<()>,
-    },
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn problem(error: DeliveryError) -> Stop {
+    Stop::Problem(error.to_string())
 }
 
-impl Destination {
-    fn sink(&self, pipe: &DesiredPipe, shard: &Arc<ShardContext>) -> Sink {
-        match self {
-            Self::Batches(target) => Sink::Batches {
-                lane: LaneContext {
-                    shard: Arc::clone(shard),
-                    limits: pipe.batch,
-                    retry: pipe.retry,
-                    target: Arc::clone(target),
-                },
-                parallelism: pipe.parallelism,
-            },
-            Self::Files {
-                target,
-                inputs,
-                plan,
-                is_plan_done,
-                ..
-            } => Sink::Files(Box::new(FileLane {
-                shard: Arc::clone(shard),
-                target: Arc::clone(target),
-                retry: pipe.retry,
-                writer: inputs.clone(),
-                planned_end: plan.ends.get(&shard.id).cloned(),
-                plan_timeout: match pipe.transform {
-                    Some(_) => TRANSFORMED_PLAN_TIMEOUT,
-                    None => PLAN_TIMEOUT,
-                },
-                is_plan_done: is_plan_done.clone(),
-            })),
-        }
-    }
+/// A shard whose position is known.
+struct Ready {
+    shard: ShardHandle,
+    resume: Resume,
+    position: Position,
 }
 
 impl Shards {
-    /// Takes the new positions of all shards.
-    fn advance(&mut self, processed: &mut mpsc::UnboundedReceiver<shard_task::Position>) {
-        while let Ok(position) = processed.try_recv() {
-            // The writer may have stored a later one already.
-            if !self.has_file_writer {
-                self.set(&position.shard, &position.sequence_number);
+    /// Stores the positions, and starts the children of the shards that end.
+    async fn follow(mut self, mut ended: Ended) -> Result<(), Stop> {
+        let run = Arc::clone(&self.run);
+        // A task of its own, so that nothing else delays it.
+        run.tasks.spawn(store_positions(Arc::clone(&run)));
+        let mut finished = BTreeSet::new();
+        let mut pruned = Instant::now();
+        loop {
+            if let Ok(Some((shard, children))) = timeout(PRUNE_INTERVAL, ended.recv()).await {
+                if !run.journal.ledger().end(&shard) {
+                    let problem = format!("{shard} has ended with unfinished records");
+                    return Err(Stop::Problem(problem));
+                }
+                // Before its children, whose lag counts only from here on.
+                run.journal.flush().await?;
+                let next = self.order.finish(&shard, &children);
+                let is_known = next.iter().any(|it| self.stored.contains_key(it));
+                let known = if is_known {
+                    self.list().await?
+                } else {
+                    Vec::new()
+                };
+                let ready = self.prepare(next, &known).await?;
+                self.read(ready);
+                finished.insert(shard.to_string());
+            }
+            if pruned.elapsed() >= PRUNE_INTERVAL {
+                pruned = Instant::now();
+                // It is tried again later.
+                let known = self.list().await.unwrap_or_default();
+                for shard in finished.extract_if(.., |it| has_expired(it, &known)) {
+                    self.remove(&self.builder.key(&shard));
+                }
             }
         }
     }
 
-    fn set(&mut self, shard: &str, checkpoint: &str) {
-        let position = self.builder.position(shard, checkpoint);
-        self.positions.insert(shard.to_owned(), position);
-        self.changed.insert(shard.to_owned());
+    async fn list(&self) -> Result<Vec<Shard>, Stop> {
+        Ok(self.run.services.shards(&self.run.pipe().stream).await?)
     }
 
-    /// Notes that these shards have not been processed yet, unless they have.
-    fn set_starts(&mut self, ready: &[String]) {
-        let start = match self.start.position() {
-            Position::TrimHorizon => TRIM_HORIZON,
-            _ => AT_TIMESTAMP,
-        };
-        for shard in ready {
-            if !self.positions.contains_key(shard) {
-                self.set(shard, start);
+    /// Keeps the positions in this stream, and removes those of expired shards and of deleted streams with its name. Returns
+    /// the plan, unless it is one for another stream.
+    fn take_stored(
+        &mut self,
+        positions: Vec<StoredPosition>,
+        plan: Option<Plan>,
+        known: &[Shard],
+    ) -> Option<Plan> {
+        let without_time = |stream: &str| stream.rsplit_once(':').map(|it| it.0.to_owned());
+        let name = without_time(&self.builder.stream);
+        let has_positions = !positions.is_empty();
+        for position in positions {
+            let key = position.position.key.clone();
+            let (stream, shard) = key.rsplit_once(':').unwrap_or_default();
+            if stream == self.builder.stream && !has_expired(shard, known) {
+                self.stored.insert(shard.to_owned(), position);
+            } else if without_time(stream) == name {
+                self.remove(&key);
             }
         }
+        let is_current = self.run.writes_files() && !(has_positions && self.stored.is_empty());
+        let plan = plan.filter(|_| is_current);
+        self.run.journal.ledger().set_plan(plan.clone());
+        plan
     }
 
-    /// Replaces shards that are processed to their ends by their children.
-    fn skip_finished(&mut self, mut ready: Vec<String>, known: &[Shard]) -> Vec<String> {
-        let mut unfinished = Vec::new();
-        while let Some(shard) = ready.pop() {
-            let position = self.positions.get(&shard);
-            if position.is_some_and(|it| it.checkpoint == ShardPosition::SHARD_END) {
-                ready.extend(self.order.finish(&shard, &children(known, &shard)));
-            } else {
-                unfinished.push(shard);
-            }
-        }
-        unfinished
+    /// Removes the entries for the shard with this lease key.
+    fn remove(&self, key: &str) {
+        let (pipe, generation) = (&self.builder.pipe, self.generation);
+        let mut ledger = self.run.journal.ledger();
+        ledger.set(format!("{PIPE_POSITIONS}{pipe}/{key}"), Value::Null);
+        ledger.set(format!("{WINDOWS}{pipe}/{key}#{generation}"), Value::Null);
     }
+
+    /// Finds out where shards continue. Replaces those that are processed to their ends by their children.
+    async fn prepare(
+        &mut self,
+        mut next: Vec<String>,
+        known: &[Shard],
+    ) -> Result<Vec<Ready>, Stop> {
+        let run = Arc::clone(&self.run);
+        let mut ready = Vec::new();
+        while let Some(id) = next.pop() {
+            let shard = ShardHandle {
+                key: format!("{}#{}", self.builder.key(&id), self.generation),
+                id: Text::from(id.as_str()),
+                ask: Arc::default(),
+            };
+            let stored = self.stored.remove(&id);
+            let in_target = match run.checkpoint_target() {
+                None => None,
+                Some(target) => {
+                    let asking = run.outputs.target.checkpoint(&shard.key);
+                    let checkpoint = within(OPEN_TIMEOUT, asking).await.map_err(problem)?;
+                    Some(InTarget { checkpoint, target })
+                }
+            };
+            let resume = Resume::of(stored.as_ref(), run.pipe().parallelism, in_target);
+            if resume.is_ended {
+                let children = children(known, &id);
+                if children.is_empty() {
+                    let problem = format!("the stream does not list the children of {id} yet");
+                    return Err(Stop::Problem(problem));
+                }
+                next.extend(self.order.finish(&id, &children));
+                continue;
+            }
+            let position = match resume.floor() {
+                Some(floor) if floor.within.is_some() => {
+                    Position::At(floor.sequence_number.to_string())
+                }
+                Some(floor) => Position::After(floor.sequence_number.to_string()),
+                None => run.services.start_in(&self.start, &id).await?,
+            };
+            let start = match self.start.position() {
+                Position::TrimHorizon => TRIM_HORIZON,
+                _ => AT_TIMESTAMP,
+            };
+            (run.journal.ledger()).open(&shard.id, start, resume.clone(), stored.as_ref());
+            ready.push(Ready {
+                shard,
+                resume,
+                position,
+            });
+        }
+        Ok(ready)
+    }
+
+    fn read(&self, ready: Vec<Ready>) {
+        let run = &self.run;
+        for ready in ready {
+            let files = self.files.as_ref();
+            let id = ready.shard.id.clone();
+            let task = ShardTask {
+                route: Route::start(run, &ready.shard, ready.resume.lanes, files, true),
+                run: Arc::clone(run),
+                shard: ready.shard,
+                position: ready.position,
+                place: run.report.new_place(),
+            };
+            let ended = self.ended.clone();
+            run.tasks.spawn(async move {
+                let children = task.run().await?;
+                ended.send((id, children)).map_err(|_| Stop::Stopped)
+            });
+        }
+    }
+}
+
+async fn store_positions(run: Arc<Run>) -> Result<(), Stop> {
+    let mut ticks = interval(STORE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        run.tasks.unless_stopped(ticks.tick()).await?;
+        run.journal.flush().await?;
+    }
+}
+
+/// A list can lack the newest shards for a moment. Those have higher IDs than all that it has.
+fn has_expired(shard: &str, known: &[Shard]) -> bool {
+    known.iter().all(|it| it.shard_id != shard) && known.iter().any(|it| *it.shard_id > *shard)
 }
 
 fn children(known: &[Shard], parent: &str) -> Vec<ChildShard> {

@@ -1,42 +1,67 @@
-//! How far a shard is processed, if its records are processed in parallel. Pure.
+//! How far a shard is processed, if its records finish out of order. Pure.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 
 use anabranch_wire::Text;
 
-/// The records of a shard that are being processed, in order.
+/// Keeps only the unfinished records, so a blocked one costs no memory for those that pass it.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// The number of the first one.
-    first: u64,
-    records: VecDeque<(Text, bool)>,
-    /// The last record before the first that is not done.
-    done: Option<Text>,
+    /// By sequence number. All numbers of a shard have the same length.
+    unfinished: BTreeMap<Text, Unfinished>,
+    /// The last record that was added.
+    last: Option<Text>,
+}
+
+#[derive(Debug)]
+struct Unfinished {
+    /// The record before it.
+    previous: Option<Text>,
+    user_records: usize,
 }
 
 impl Progress {
-    /// Adds a record, and returns its number.
-    pub(super) fn add(&mut self, sequence_number: Text) -> u64 {
-        self.records.push_back((sequence_number, false));
-        self.first + self.records.len() as u64 - 1
-    }
-
-    pub(super) fn finish(&mut self, number: u64) {
-        let index = usize::try_from(number - self.first).expect("a number of `add`");
-        self.records[index].1 = true;
-        while self.records.front().is_some_and(|(_, is_done)| *is_done) {
-            self.done = self.records.pop_front().map(|(number, _)| number);
-            self.first += 1;
+    /// Starts after the record `position`.
+    pub(super) fn after(position: Option<Text>) -> Self {
+        Self {
+            unfinished: BTreeMap::new(),
+            last: position,
         }
     }
 
-    /// The sequence number up to which all records are done. `None` before the first one.
+    /// Adds the next record. Without user records, it is finished.
+    pub(super) fn add(&mut self, sequence_number: Text, user_records: usize) {
+        let previous = self.last.replace(sequence_number.clone());
+        if user_records > 0 {
+            let record = Unfinished {
+                previous,
+                user_records,
+            };
+            self.unfinished.insert(sequence_number, record);
+        }
+    }
+
+    /// Replaces one user record of a record by `count` others. With 0, that user record is finished.
+    pub(super) fn replace(&mut self, sequence_number: &Text, count: usize) {
+        let Some(record) = self.unfinished.get_mut(sequence_number) else {
+            return;
+        };
+        record.user_records = record.user_records + count - 1;
+        if record.user_records == 0 {
+            self.unfinished.remove(sequence_number);
+        }
+    }
+
+    /// The sequence number up to which all records are finished. `None` before the first one.
     pub(super) fn position(&self) -> Option<&Text> {
-        self.done.as_ref()
+        match self.unfinished.first_key_value() {
+            Some((_, first)) => first.previous.as_ref(),
+            None => self.last.as_ref(),
+        }
     }
 
     pub(super) fn is_finished(&self) -> bool {
-        self.records.is_empty()
+        self.unfinished.is_empty()
     }
 }
 
@@ -45,17 +70,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_position_waits_for_the_slowest_record() {
+    fn the_position_waits_for_the_slowest_user_record() {
         let mut progress = Progress::default();
-        let numbers: Vec<u64> = (1..=4)
-            .map(|number| progress.add(Text::from(number.to_string())))
-            .collect();
-        let position = |progress: &Progress| progress.position().map(ToString::to_string);
-        for (finished, expected) in [(1, None), (0, Some("2")), (3, Some("2")), (2, Some("4"))] {
-            progress.finish(numbers[finished]);
-            assert_eq!(position(&progress).as_deref(), expected);
+        for (number, user_records) in [("1", 1), ("2", 1), ("3", 2), ("4", 1), ("5", 0)] {
+            progress.add(Text::from(number), user_records);
+        }
+        for (finished, expected) in [
+            ("2", None),
+            ("1", Some("2")),
+            ("4", Some("2")),
+            ("3", Some("2")),
+            ("3", Some("5")),
+        ] {
+            assert!(!progress.is_finished());
+            progress.replace(&Text::from(finished), 0);
+            assert_eq!(progress.position().map(Text::as_str), expected);
         }
         assert!(progress.is_finished());
-        assert_eq!(progress.add(Text::from("5")), 4);
     }
 }

@@ -1,205 +1,165 @@
-//! Where records go. Each target has a file, and turns the responses of its service into a [`DeliveryError`].
+//! Where records go. Each target implements [`Target`], and knows nothing of the engine.
 
 mod alertmanager;
+mod error;
 mod function;
 mod http;
+mod one_by_one;
+mod open;
 mod opensearch;
 mod postgres;
+mod request_id;
+mod sns;
 mod stream;
 mod transform;
+mod upsert;
+mod webhook;
 mod window;
 
-use std::sync::Arc;
+use std::fmt::Debug;
+use std::ops::Range;
 use std::time::Duration;
 
-use anabranch_crds::desired_pipe::Target;
-use anabranch_wire::shapes::Record;
-use reqwest::StatusCode;
+use anabranch_wire::Blob;
+use async_trait::async_trait;
+use serde_json::Value;
 
-use crate::batch::Batch;
-use crate::configured::ConfiguredPipe;
-use crate::environment::Environment;
-use crate::function::kinesis_event;
-use crate::retry::Refused;
+use crate::batch::{Batch, Checkpoint, UserRecord};
 
-pub(crate) use function::FunctionTarget;
+pub(crate) use error::{DeliveryError, Rejection, describe, shorten};
+pub(crate) use open::{open, open_transform};
 pub(crate) use stream::StreamTarget;
-pub(crate) use transform::TransformTarget;
 #[cfg(test)]
 pub(crate) use window::ShardWindow;
-pub(crate) use window::{Window, WindowTarget};
 
-/// Why a target did not take all records.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum DeliveryError {
-    /// It cannot be reached, or is overloaded. This says nothing about the records.
-    #[error("{0}")]
-    Unavailable(String),
-    #[error("{message}")]
-    Refused { refused: Refused, message: String },
-    /// Another worker has written later records.
-    #[error("another worker runs the pipe")]
-    Superseded,
+/// What a target takes. The `batch` of the manifest can only lower the limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Capabilities {
+    pub unit: Unit,
+    pub confirmation: Confirmation,
+    pub records_max: usize,
+    /// The largest sum of [`Target::size`] in a batch. A larger record is sent alone.
+    pub bytes_max: usize,
+    /// The engine abandons any call after this time, and counts that as an outage.
+    pub timeout: Duration,
 }
 
-impl DeliveryError {
-    fn refused(message: impl Into<String>) -> Self {
-        Self::Refused {
-            refused: Refused::Some,
-            message: message.into(),
-        }
-    }
+impl Capabilities {
+    /// User records without limits, each delivered at least once.
+    pub(crate) const DEFAULT: Self = Self {
+        unit: Unit::UserRecord,
+        confirmation: Confirmation::Response,
+        records_max: usize::MAX,
+        bytes_max: usize::MAX,
+        timeout: Duration::from_mins(5),
+    };
 }
 
-/// A target that takes the batches of each shard in order.
-#[derive(Debug)]
-pub(crate) enum BatchTarget {
-    Function(function::FunctionTarget),
-    /// A function with a tumbling window.
-    Window(Box<WindowTarget>),
-    Http(http::HttpTarget),
-    Alertmanager(alertmanager::AlertmanagerTarget),
-    Stream(stream::StreamTarget),
-    Postgres(Box<postgres::PostgresTarget>),
-    OpenSearch(opensearch::OpenSearchTarget),
-    /// Another lane, behind a function.
-    Transform(TransformTarget),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unit {
+    /// Records as they are in the stream: not unpacked, and not decoded.
+    Record,
+    UserRecord,
 }
 
-impl BatchTarget {
-    /// Connects to nothing yet. The error says which setting is wrong.
-    pub(crate) fn new(
-        configured: &ConfiguredPipe,
-        environment: &Arc<Environment>,
-    ) -> Result<Self, String> {
-        let ConfiguredPipe { pipe, secrets } = configured;
-        Ok(match &pipe.target {
-            Target::Function(function) => {
-                Self::Function(function::FunctionTarget::new(pipe, function, environment))
-            }
-            Target::Http(http) => Self::Http(http::HttpTarget::new(http, secrets, environment)?),
-            Target::Alertmanager(alertmanager) => Self::Alertmanager(
-                alertmanager::AlertmanagerTarget::new(alertmanager, environment),
-            ),
-            Target::Stream(stream) => {
-                Self::Stream(stream::StreamTarget::new(stream, secrets, environment)?)
-            }
-            Target::Postgres(postgres) => {
-                let target = postgres::PostgresTarget::new(pipe, postgres, secrets)?;
-                Self::Postgres(Box::new(target))
-            }
-            Target::OpenSearch(opensearch) => Self::OpenSearch(opensearch::OpenSearchTarget::new(
-                opensearch,
-                secrets,
-                environment,
-            )?),
-            Target::S3(_) | Target::Iceberg(_) | Target::Redshift(_) => {
-                return Err("files are not written in batches".to_owned());
-            }
-        })
+/// How the engine knows after a crash what the target has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirmation {
+    /// It does not. Records are sent again, maybe in other batches.
+    Response,
+    /// The bounds of a batch are stored before it is sent. Records are sent again only in the same batch.
+    SameBatch,
+    /// The target stores [`Batch::end`] together with the records, and returns it from [`Target::checkpoint`].
+    Checkpoint,
+    /// A batch has records of all shards, and a name that is stored before it is sent. The target takes a name once.
+    /// [`DeliveryError::Record`] means that readers see nothing under this name.
+    Files,
+}
+
+#[async_trait]
+pub(crate) trait Target: Debug + Send + Sync {
+    fn capabilities(&self) -> Capabilities;
+
+    /// Rejects a record that the target could never take, with the reason. Every record passes here before it is in a batch.
+    /// May set [`UserRecord::prepared`].
+    fn check(&self, _record: &mut UserRecord) -> Result<(), String> {
+        Ok(())
     }
 
-    pub(crate) fn is_transformation(&self) -> bool {
-        matches!(self, Self::Transform(_))
+    /// Reads again what [`Self::check`] decides by, such as the columns of a table. Called before a rejection counts.
+    async fn refresh(&self) -> Result<(), DeliveryError> {
+        Ok(())
     }
 
-    /// Whether each batch needs an instance of the pipe's function.
-    pub(crate) fn is_function(&self) -> bool {
-        matches!(
-            self,
-            Self::Function(_) | Self::Window(_) | Self::Transform(_)
-        )
+    /// The bytes that a checked record adds to a request.
+    fn size(&self, record: &UserRecord) -> usize {
+        record.data.len()
     }
 
-    /// The open window of a shard, if the function has windows.
-    pub(crate) fn open_window(&self, shard_key: &str) -> Option<Window> {
-        match self {
-            Self::Window(target) => target.open_window(shard_key),
-            _ => None,
-        }
+    /// `Ok` only if the target has confirmed all records. The future may be dropped at any time.
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError>;
+
+    /// Says what would happen to checked records, as in `insert it into clicks`, without an effect.
+    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError>;
+
+    /// How many fields of delivered records had no column so far, and a sentence that names them.
+    fn unmapped(&self) -> Option<(u64, String)> {
+        None
     }
 
-    /// The window of a record, if the function has windows.
-    pub(crate) fn window_of(&self, record: &Record) -> Option<Window> {
-        match self {
-            Self::Window(target) => Some(target.window_of(record)),
-            _ => None,
-        }
+    /// Up to where the target has the records of a shard. Called before the shard's first batch, and after
+    /// [`DeliveryError::Superseded`].
+    async fn checkpoint(&self, _shard_key: &str) -> Result<Option<Checkpoint>, DeliveryError> {
+        Ok(None)
     }
 
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        match self {
-            Self::Function(target) => target.send(batch).await,
-            Self::Window(target) => target.send(batch).await,
-            Self::Http(target) => target.send(batch).await,
-            Self::Alertmanager(target) => target.send(batch).await,
-            Self::Stream(target) => target.send(batch).await,
-            Self::Postgres(target) => target.send(batch).await,
-            Self::OpenSearch(target) => target.send(batch).await,
-            Self::Transform(target) => target.send(batch).await,
-        }
+    /// The tumbling window of a record, in milliseconds since 1970. A batch has records of one window.
+    fn window_of(&self, _record: &UserRecord) -> Option<Range<i64>> {
+        None
     }
 
-    /// Says what would happen to the records, without an effect.
-    pub(crate) async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        match self {
-            Self::Function(_) | Self::Window(_) => {
-                let event = kinesis_event(batch, None);
-                let event = String::from_utf8_lossy(&event);
-                Ok(format!("call the function with {event}"))
-            }
-            Self::Http(target) => Ok(format!("POST {}", target.url())),
-            Self::Alertmanager(target) => target.preview(batch),
-            Self::Stream(target) => Ok(format!("put it into {}", target.name())),
-            Self::Postgres(target) => target.preview(batch).await,
-            Self::OpenSearch(target) => target.preview(batch),
-            Self::Transform(_) => Ok("change it".to_owned()),
-        }
+    /// The window of a shard that has not ended. The engine ends it with a batch without records: when a later record comes,
+    /// when the shard ends, or when the server has confirmed after the window's end that no record waits.
+    fn open_window(&self, _shard_key: &str) -> Option<Range<i64>> {
+        None
     }
 
-    /// The sequence number up to which the target itself says that it has the records of a shard.
-    pub(crate) async fn position(&self, shard_key: &str) -> Result<Option<String>, DeliveryError> {
-        match self {
-            Self::Postgres(target) => target.position(shard_key).await,
-            Self::Window(target) => target.position(shard_key).await,
-            _ => Ok(None),
-        }
+    /// Forgets the open window without its last call, after `anabranch pipe skip`.
+    async fn discard_window(&self, _shard_key: &str) -> Result<(), DeliveryError> {
+        Ok(())
     }
 }
 
-/// Sends a request and returns the body of the response. Any other status than success is an error.
-async fn exchange(
-    request: reqwest::RequestBuilder,
-    timeout: Duration,
-) -> Result<bytes::Bytes, DeliveryError> {
-    let unavailable = |error: reqwest::Error| DeliveryError::Unavailable(describe(&error));
-    let response = request.timeout(timeout).send().await;
-    let response = response.map_err(unavailable)?;
-    let status = response.status();
-    let body = response.bytes().await.map_err(unavailable)?;
-    if status.is_success() {
-        return Ok(body);
-    }
-    let message = format!("{status}: {}", shorten(&body));
-    let is_busy = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
-    let is_denied = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
-    Err(if is_busy || is_denied {
-        DeliveryError::Unavailable(message)
-    } else {
-        DeliveryError::refused(message)
-    })
+/// Changes user records before they go to the target.
+#[async_trait]
+pub(crate) trait Transform: Debug + Send + Sync {
+    /// Only the limits and the timeout count.
+    fn capabilities(&self) -> Capabilities;
+
+    /// The bytes that a record adds to a request.
+    fn size(&self, record: &UserRecord) -> usize;
+
+    /// One result for each record, in their order.
+    async fn transform(&self, batch: &Batch<'_>) -> Result<Vec<Transformed>, DeliveryError>;
 }
 
-/// The error with its causes. The library's own text leaves them out.
-pub(crate) fn describe(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    let mut texts: Vec<String> = causes.map(ToString::to_string).collect();
-    // Some errors repeat the text of their cause.
-    texts.dedup_by(|later, earlier| earlier.contains(later.as_str()));
-    texts.join(": ")
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Transformed {
+    Data(Blob),
+    Dropped,
+    Failed(String),
 }
 
-/// The beginning of a response, for an error message.
-fn shorten(body: &[u8]) -> String {
-    String::from_utf8_lossy(body).chars().take(500).collect()
+/// One JSON value for each shard, which a target keeps in the replicated state. Only the owner of the pipe can change it.
+#[async_trait]
+pub(crate) trait ShardStates: Debug + Send + Sync {
+    /// The name of the entry for error messages, and its value.
+    async fn load(&self, shard_key: &str) -> Result<Option<(String, Value)>, DeliveryError>;
+
+    async fn store(&self, shard_key: &str, state: Value) -> Result<(), DeliveryError>;
+
+    /// The same for the one value of the whole pipe: the columns that it has inferred. They outlast `anabranch pipe move`.
+    async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError>;
+
+    async fn store_columns(&self, columns: Value) -> Result<(), DeliveryError>;
 }

@@ -1,0 +1,338 @@
+//! The failure record of AWS Lambda, with the records in `payload`. Pure.
+//!
+//! Source: <https://docs.aws.amazon.com/lambda/latest/dg/kinesis-on-failure-destination.html>
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anabranch_client::rfc3339;
+use anabranch_wire::{Blob, Text, Timestamp};
+use base64_simd::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::batch::{Batch, UserRecord};
+use crate::function::kinesis_event;
+use crate::retry::{GiveUpReason, Verdict};
+
+const REASON_CHARS_MAX: usize = 10_000;
+/// Escaping can double it, and every stream takes 1 MiB.
+const FRAGMENT_BYTES: usize = 400 << 10;
+
+/// Why records are given up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Failure<'a> {
+    pub reason: GiveUpReason,
+    pub verdict: &'a Verdict,
+    pub stage: Stage,
+    /// Milliseconds since 1970.
+    pub time: i64,
+}
+
+/// What the pipe has done to the data in a dead letter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Stage {
+    pub is_transformed: bool,
+    pub is_decoded: bool,
+}
+
+impl Stage {
+    /// As a transformation gets them.
+    pub(crate) const DECODED: Self = Self {
+        is_transformed: false,
+        is_decoded: true,
+    };
+}
+
+/// A failure record that was read.
+#[derive(Clone, Debug)]
+pub(crate) struct DeadLetter {
+    pub pipe: String,
+    pub stream_arn: String,
+    /// Milliseconds since 1970.
+    pub time: i64,
+    pub stage: Stage,
+    /// None if the failure record lacks them.
+    pub records: Vec<UserRecord>,
+}
+
+/// The member `anabranch` of a failure record. Those of release 743f1a3 have none.
+#[derive(Default, Serialize, Deserialize)]
+struct Extension {
+    #[serde(flatten)]
+    stage: Stage,
+    /// `part`, `piece` and `kept_before` of each record, from which a target makes its ID.
+    parts: Vec<(u32, u32, u32)>,
+}
+
+/// The member `payloadFragment`: a part of a payload that is too large for one record.
+#[derive(Serialize, Deserialize)]
+struct Fragment {
+    id: String,
+    index: usize,
+    count: usize,
+    text: String,
+}
+
+/// One document. If that is larger than `bytes_max`, several that each have a fragment of the payload.
+pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) -> Vec<String> {
+    let mut document = failure_record(batch, failure);
+    let payload = String::from_utf8(kinesis_event(batch, None)).expect("JSON");
+    document["payload"] = payload.as_str().into();
+    let whole = document.to_string();
+    if whole.len() <= bytes_max {
+        return vec![whole];
+    }
+    document["payload"] = Value::Null;
+    let id = format!("{:016x}", fastrand::u64(..));
+    let (mut texts, mut rest) = (Vec::new(), payload.as_str());
+    while !rest.is_empty() {
+        let (text, behind) = rest.split_at(rest.floor_char_boundary(FRAGMENT_BYTES));
+        texts.push(text);
+        rest = behind;
+    }
+    let fragments = texts.iter().enumerate().map(|(index, text)| {
+        document["payloadFragment"] = json!(Fragment {
+            id: id.clone(),
+            index,
+            count: texts.len(),
+            text: (*text).to_owned(),
+        });
+        document.to_string()
+    });
+    fragments.collect()
+}
+
+fn failure_record(batch: &Batch<'_>, failure: Failure<'_>) -> Value {
+    let (source, verdict) = (batch.source, failure.verdict);
+    let arrival = |record: Option<&UserRecord>| {
+        let arrival = record.and_then(|record| record.approximate_arrival_timestamp);
+        arrival.map(rfc3339)
+    };
+    let function = source.stream_arn.replacen("kinesis", "lambda", 1);
+    let function = function.split(":stream/").next().unwrap_or_default();
+    let first = batch.records.first().map(UserRecord::id);
+    let has_failed = verdict.rejections > 0 && !verdict.is_partial;
+    json!({
+        "requestContext": {
+            "requestId": format!("{}-{}", batch.shard, first.unwrap_or_default()),
+            "functionArn": format!("{function}:function:{}", source.pipe),
+            "condition": format!("{:?}", failure.reason),
+            "approximateInvokeCount": verdict.rejections,
+        },
+        "responseContext": {
+            "statusCode": 200,
+            "executedVersion": "$LATEST",
+            "functionError": has_failed.then_some("Unhandled"),
+            "errorMessage": verdict.reason.chars().take(REASON_CHARS_MAX).collect::<String>(),
+        },
+        "version": "1.0",
+        "timestamp": rfc3339(Timestamp(failure.time)),
+        "KinesisBatchInfo": {
+            "shardId": batch.shard,
+            "startSequenceNumber": batch.first_sequence_number(),
+            "endSequenceNumber": batch.last_sequence_number(),
+            "approximateArrivalOfFirstRecord": arrival(batch.records.first()),
+            "approximateArrivalOfLastRecord": arrival(batch.records.last()),
+            "batchSize": batch.records.len(),
+            "streamArn": source.stream_arn,
+        },
+        "anabranch": Extension {
+            stage: failure.stage,
+            parts: batch.records.iter().map(|it| (it.part, it.piece, it.kept_before)).collect(),
+        },
+    })
+}
+
+/// The members of a failure record that are needed.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct FailureRecord {
+    #[serde(default)]
+    request_context: RequestContext,
+    #[serde(default)]
+    timestamp: jiff::Timestamp,
+    #[serde(rename = "KinesisBatchInfo")]
+    batch: BatchInfo,
+    payload: Option<String>,
+    payload_fragment: Option<Fragment>,
+    #[serde(default)]
+    anabranch: Extension,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct RequestContext {
+    request_id: String,
+    function_arn: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct BatchInfo {
+    #[serde(default)]
+    shard_id: String,
+    stream_arn: String,
+}
+
+#[derive(Deserialize)]
+struct Event {
+    #[serde(rename = "Records")]
+    records: Vec<EventRecord>,
+}
+
+#[derive(Deserialize)]
+struct EventRecord {
+    kinesis: KinesisRecord,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct KinesisRecord {
+    partition_key: String,
+    #[serde(default)]
+    sequence_number: String,
+    /// Seconds since 1970.
+    #[serde(default)]
+    approximate_arrival_timestamp: f64,
+    data: String,
+}
+
+/// Reads failure records in their order, and puts fragments together.
+#[derive(Default)]
+pub(super) struct Reader {
+    /// By function and request: the ID of the fragments, the text so far, the next index, and the letter without records.
+    started: BTreeMap<(String, String), (String, String, usize, DeadLetter)>,
+    /// Those whose first fragment was not read.
+    headless: BTreeSet<String>,
+}
+
+impl Reader {
+    /// `None` if more fragments follow.
+    pub(super) fn read(&mut self, document: &[u8]) -> anyhow::Result<Option<DeadLetter>> {
+        let failure: FailureRecord = serde_json::from_slice(document)?;
+        let context = failure.request_context;
+        let pipe = context.function_arn.rsplit(':').next().unwrap_or_default();
+        let mut letter = DeadLetter {
+            pipe: pipe.to_owned(),
+            stream_arn: failure.batch.stream_arn,
+            time: failure.timestamp.as_millisecond(),
+            stage: failure.anabranch.stage,
+            records: Vec::new(),
+        };
+        let key = (context.function_arn, context.request_id);
+        let payload = match (failure.payload, failure.payload_fragment) {
+            (Some(payload), _) => payload,
+            (None, None) => return Ok(Some(letter)),
+            (None, Some(fragment)) => {
+                if fragment.index == 0 {
+                    // A pipe that was interrupted writes all fragments again.
+                    let empty = (fragment.id.clone(), String::new(), 0, letter.clone());
+                    self.started.insert(key.clone(), empty);
+                }
+                let started = self.started.get_mut(&key);
+                let started = started.filter(|it| it.0 == fragment.id && it.2 == fragment.index);
+                let Some((_, text, next, _)) = started else {
+                    return Ok(self.headless.insert(fragment.id).then_some(letter));
+                };
+                text.push_str(&fragment.text);
+                *next += 1;
+                if *next < fragment.count {
+                    return Ok(None);
+                }
+                self.started.remove(&key).map(|it| it.1).unwrap_or_default()
+            }
+        };
+        let event: Event = serde_json::from_str(&payload)?;
+        let shard = Text::from(failure.batch.shard_id);
+        let mut parts = failure.anabranch.parts.into_iter();
+        for EventRecord { kinesis } in event.records {
+            let (part, piece, kept_before) = parts.next().unwrap_or_default();
+            let arrival = millis(kinesis.approximate_arrival_timestamp);
+            letter.records.push(UserRecord {
+                shard: shard.clone(),
+                sequence_number: Text::from(kinesis.sequence_number),
+                part,
+                piece,
+                kept_before,
+                approximate_arrival_timestamp: Some(Timestamp(arrival)),
+                partition_key: Some(Text::from(kinesis.partition_key)),
+                data: Blob::from(STANDARD.decode_to_vec(kinesis.data)?),
+                ..UserRecord::default()
+            });
+        }
+        Ok(Some(letter))
+    }
+
+    /// A letter whose last fragments are missing, after all documents were read.
+    pub(super) fn next_unfinished(&mut self) -> Option<DeadLetter> {
+        self.started.pop_first().map(|(_, (.., letter))| letter)
+    }
+}
+
+#[allow(
+    clippy::cast_possible_truncation,
+    reason = "milliseconds of this millennium are exact"
+)]
+fn millis(seconds: f64) -> i64 {
+    (seconds * 1000.0).round() as i64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::Source;
+
+    #[test]
+    fn a_large_dead_letter_is_read_back_from_its_fragments() {
+        let source = Source {
+            pipe: "p".to_owned(),
+            stream_arn: "arn:aws:kinesis:us-east-1:000000000000:stream/s".to_owned(),
+            region: "us-east-1".to_owned(),
+        };
+        let records = [UserRecord {
+            shard: Text::from("shardId-000000000001"),
+            sequence_number: Text::from("4959"),
+            part: 3,
+            approximate_arrival_timestamp: Some(Timestamp(1_766_000_000_123)),
+            partition_key: Some(Text::from("\"é")),
+            data: Blob::from((0..=250).cycle().take(2 << 20).collect::<Vec<u8>>()),
+            ..UserRecord::default()
+        }];
+        let failure = Failure {
+            reason: GiveUpReason::RetryAttemptsExhausted,
+            verdict: &Verdict::default(),
+            stage: Stage::DECODED,
+            time: 1_766_000_001_001,
+        };
+        let encode = || encode(&Batch::of(&source, &records), failure, 1 << 20);
+        let (interrupted, whole) = (encode(), encode());
+        assert!(whole.iter().all(|it| it.len() < 1 << 20));
+        let mut reader = Reader::default();
+        let documents = interrupted[..2].iter().chain(&whole);
+        let letters = documents.filter_map(|it| reader.read(it.as_bytes()).expect("valid"));
+        let [letter] = &letters.collect::<Vec<_>>()[..] else {
+            panic!("not one letter");
+        };
+        let facts = |it: &UserRecord| {
+            let place = (it.shard.clone(), it.id(), it.arrival_millis());
+            (place, it.partition_key.clone(), it.data.clone())
+        };
+        assert!(
+            letter
+                .records
+                .iter()
+                .map(facts)
+                .eq(records.iter().map(facts))
+        );
+        let found = (letter.pipe.as_str(), letter.time, letter.stage);
+        assert_eq!(found, ("p", failure.time, Stage::DECODED));
+        assert!(reader.next_unfinished().is_none());
+        assert!(reader.read(whole[0].as_bytes()).expect("valid").is_none());
+        assert!(
+            reader
+                .next_unfinished()
+                .is_some_and(|it| it.records.is_empty())
+        );
+    }
+}

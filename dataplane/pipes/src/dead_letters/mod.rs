@@ -1,0 +1,51 @@
+//! Where records go that a pipe gives up: a stream or a bucket.
+
+mod bucket;
+mod format;
+mod stream;
+
+use std::fmt::Debug;
+use std::ops::Range;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures_util::stream::BoxStream;
+
+pub(crate) use format::{DeadLetter, Failure, Stage};
+pub(crate) use stream::read_stream;
+
+use crate::batch::Batch;
+use crate::configured::ConfiguredPipe;
+use crate::environment::Environment;
+use crate::targets::DeliveryError;
+
+/// The error says what to do.
+pub(crate) type Letters = BoxStream<'static, Result<DeadLetter, String>>;
+
+#[async_trait]
+pub(crate) trait DeadLetters: Debug + Send + Sync {
+    /// Writes the failure record of a batch.
+    async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError>;
+
+    /// The dead letters that a pipe has written within a time, in milliseconds since 1970.
+    fn read(&self, pipe: &str, time: Range<i64>) -> Letters;
+}
+
+/// `None` if the pipe has no `onFailure`.
+pub(crate) fn open(
+    configured: &ConfiguredPipe,
+    environment: &Environment,
+) -> Result<Option<Arc<dyn DeadLetters>>, DeliveryError> {
+    let pipe = &configured.pipe;
+    Ok(match (&pipe.failure_stream, &pipe.failure_bucket) {
+        (Some(name), _) => Some(Arc::new(stream::FailureStream {
+            kinesis: Arc::clone(&environment.kinesis),
+            name: name.clone(),
+        })),
+        (None, Some(location)) => Some(Arc::new(bucket::FailureBucket {
+            store: Arc::new(configured.connector(environment).s3(location)?),
+            prefix: location.prefix.clone(),
+        })),
+        (None, None) => None,
+    })
+}

@@ -1,0 +1,195 @@
+//! Decides when a batch is sent: when it is full or due, when a window ends, and when the batch of the last worker is whole
+//! again. Pure.
+//!
+//! **Invariant:** silence ends neither a window nor the batch of the last worker. Only a later record, the end of the shard
+//! or an answer of the server does.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
+use std::time::Duration;
+
+use anabranch_crds::desired_pipe::BatchLimits;
+use anabranch_wire::Text;
+use tokio::time::Instant;
+
+use super::budget::memory;
+use super::queue::{Item, Signal};
+use crate::batch::UserRecord;
+
+/// How far the clock of the server may be behind that of the worker, in milliseconds.
+const CLOCK_MARGIN: i64 = 2_000;
+/// The pause between two questions whether a window is complete.
+const ASK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the batches of a target depend on.
+pub(super) trait Shape {
+    fn size(&self, record: &UserRecord) -> usize;
+    fn window_of(&self, record: &UserRecord) -> Option<Range<i64>>;
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) batch: BatchLimits,
+    /// The largest sum of [`Shape::size`].
+    pub(super) size_max: usize,
+}
+
+/// The facts of a moment.
+#[derive(Clone, Debug)]
+pub(super) struct Moment {
+    pub(super) now: Instant,
+    /// Milliseconds since 1970.
+    pub(super) millis: i64,
+    /// Whether more items can be taken without waiting.
+    pub(super) has_more: bool,
+    pub(super) memory_max: usize,
+    pub(super) open_window: Option<Range<i64>>,
+}
+
+#[derive(Debug)]
+pub(super) enum Decision {
+    Send(Vec<UserRecord>),
+    /// The batch of the last worker. It lacks the records that have expired.
+    Resume(Vec<UserRecord>),
+    EndWindow,
+    /// All records before the signal are finished.
+    Reached(Signal),
+    /// Ask the server whether the shard has more records.
+    Ask,
+    /// Wait for the next item, at most until then.
+    Wait(Option<Instant>),
+}
+
+#[derive(Debug)]
+pub(super) struct Batcher {
+    limits: Limits,
+    /// The shards that may have more records for the batch of the last worker. `None` without such a batch.
+    missing: Option<BTreeSet<Text>>,
+    /// Records of the last item that are in no batch yet.
+    waiting: VecDeque<UserRecord>,
+    batch: OpenBatch,
+    /// Signals behind the batch.
+    signals: VecDeque<Signal>,
+    caught_up: i64,
+    asked: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct OpenBatch {
+    records: Vec<UserRecord>,
+    bytes: usize,
+    size: usize,
+    memory: usize,
+    window: Option<Range<i64>>,
+    due: Option<Instant>,
+}
+
+impl Batcher {
+    pub(super) fn new(limits: Limits, planned: Option<BTreeSet<Text>>) -> Self {
+        Self {
+            limits,
+            missing: planned,
+            waiting: VecDeque::new(),
+            batch: OpenBatch::default(),
+            signals: VecDeque::new(),
+            caught_up: i64::MIN,
+            asked: None,
+        }
+    }
+
+    /// Only after [`Decision::Wait`].
+    pub(super) fn push(&mut self, item: Item) {
+        match item {
+            Item::Records(records) => self.waiting.extend(records),
+            Item::Signal(Signal::Passed(shard)) => {
+                if let Some(missing) = &mut self.missing {
+                    missing.remove(&shard);
+                }
+            }
+            Item::Signal(signal) => self.signals.push_back(signal),
+        }
+    }
+
+    /// The memory of the records that it has.
+    pub(super) fn memory(&self) -> usize {
+        self.batch.memory + self.waiting.iter().map(memory).sum::<usize>()
+    }
+
+    pub(super) fn decide(&mut self, shape: &impl Shape, moment: &Moment) -> Decision {
+        if let Some(missing) = &self.missing {
+            self.batch.records.extend(self.waiting.drain(..));
+            if !missing.is_empty() {
+                return Decision::Wait(None);
+            }
+            self.missing = None;
+            return Decision::Resume(self.take());
+        }
+        while let Some(record) = self.waiting.front() {
+            let (size, arrival) = (shape.size(record), record.arrival_millis());
+            let is_outside = |window: &Range<i64>| !window.contains(&arrival);
+            if self.batch.records.is_empty() {
+                if moment.open_window.as_ref().is_some_and(is_outside) {
+                    return Decision::EndWindow;
+                }
+                self.batch.window = shape.window_of(record);
+                self.batch.due = Some(moment.now + self.limits.batch.window);
+            } else if self.is_full(moment)
+                || self.batch.bytes + record.data.len() > self.limits.batch.bytes_max
+                || self.batch.size.saturating_add(size) > self.limits.size_max
+                || self.batch.window.as_ref().is_some_and(is_outside)
+            {
+                return Decision::Send(self.take());
+            }
+            self.batch.bytes += record.data.len();
+            self.batch.size += size;
+            self.batch.memory += memory(record);
+            self.batch.records.extend(self.waiting.pop_front());
+        }
+        let Some(due) = self.batch.due else {
+            return self.decide_without_records(moment);
+        };
+        // The children of a shard wait for its last records.
+        let is_ending = self.signals.iter().any(|it| matches!(it, Signal::End(_)));
+        let is_due = is_ending || moment.now >= due;
+        if self.is_full(moment) || (is_due && !moment.has_more) {
+            return Decision::Send(self.take());
+        }
+        Decision::Wait((!is_due).then_some(due))
+    }
+
+    fn decide_without_records(&mut self, moment: &Moment) -> Decision {
+        match self.signals.front() {
+            Some(Signal::End(_)) if moment.open_window.is_some() => return Decision::EndWindow,
+            Some(Signal::CaughtUp(time)) => self.caught_up = self.caught_up.max(*time),
+            _ => {}
+        }
+        if let Some(signal) = self.signals.pop_front() {
+            return Decision::Reached(signal);
+        }
+        let Some(window) = moment.open_window.as_ref().filter(|_| !moment.has_more) else {
+            return Decision::Wait(None);
+        };
+        let complete = window.end.saturating_add(CLOCK_MARGIN);
+        if self.caught_up >= complete {
+            return Decision::EndWindow;
+        }
+        let rest = u64::try_from(complete.saturating_sub(moment.millis)).unwrap_or(0);
+        let ask = moment.now + Duration::from_millis(rest);
+        let ask = self.asked.map_or(ask, |it| ask.max(it + ASK_INTERVAL));
+        if ask > moment.now {
+            return Decision::Wait(Some(ask));
+        }
+        self.asked = Some(moment.now);
+        Decision::Ask
+    }
+
+    fn is_full(&self, moment: &Moment) -> bool {
+        self.batch.records.len() >= self.limits.batch.records_max
+            || self.batch.bytes >= self.limits.batch.bytes_max
+            || self.batch.memory >= moment.memory_max
+    }
+
+    fn take(&mut self) -> Vec<UserRecord> {
+        std::mem::take(&mut self.batch).records
+    }
+}

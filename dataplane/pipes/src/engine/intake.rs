@@ -1,0 +1,172 @@
+//! Turns a record of the stream into the user records of a pipe: unpacks, decodes and filters. Pure.
+
+use anabranch_crds::DesiredPipe;
+use anabranch_wire::shapes::Record;
+use anabranch_wire::{Aggregate, Blob, Text};
+
+use crate::batch::UserRecord;
+use crate::decode::{Decoder, RecordError};
+use crate::filter::Filter;
+use crate::targets::Unit;
+
+/// What the members of one aggregate may decode to, in MiB. A member is decoded while the sum is not above it.
+const AGGREGATE_MIB_MAX: usize = 64;
+
+#[derive(Debug)]
+pub(crate) struct Intake {
+    filter: Filter,
+    /// `None` if records stay whole.
+    decoder: Option<Decoder>,
+    after_transform: Decoder,
+    /// Whether the target takes records whole, also after a transformation.
+    keeps_records: bool,
+}
+
+/// A user record on its way to the target.
+#[derive(Debug)]
+pub(crate) struct Decoded {
+    pub record: UserRecord,
+    /// Why its data could not be decoded.
+    pub error: Option<String>,
+}
+
+impl Intake {
+    /// The error says what is wrong with the filter.
+    pub(crate) fn new(pipe: &DesiredPipe, unit: Unit) -> Result<Self, String> {
+        let keeps_records = unit == Unit::Record;
+        let unpacks = !keeps_records || pipe.transform.is_some();
+        Ok(Self {
+            filter: Filter::parse(&pipe.filter)?,
+            decoder: unpacks.then(|| Decoder::new(pipe)),
+            after_transform: Decoder::after_transform(pipe),
+            keeps_records,
+        })
+    }
+
+    /// Adds the user records that pass the filter to `found`.
+    pub(crate) fn split(&self, shard: &Text, record: Record, found: &mut Vec<Decoded>) {
+        let Some(decoder) = &self.decoder else {
+            let record = self.filter.apply(record);
+            found.extend(record.map(|it| UserRecord::whole(shard, it).into()));
+            return;
+        };
+        let aggregate = Aggregate::parse(&record.data);
+        let mut whole = UserRecord::whole(shard, record);
+        let (start, mut part, mut kept) = (found.len(), 0, 0);
+        let data = std::mem::take(&mut whole.data);
+        let mut decoded_bytes = 0;
+        let mut add = |data: Blob, key: Option<&str>| {
+            let documents = if decoded_bytes > AGGREGATE_MIB_MAX << 20 {
+                let error = RecordError::TooLarge(AGGREGATE_MIB_MAX);
+                vec![(data, Some(error.to_string()))]
+            } else {
+                documents(decoder, data)
+            };
+            for (data, error) in documents {
+                decoded_bytes += data.len();
+                let record = UserRecord {
+                    part,
+                    kept_before: kept,
+                    is_last: false,
+                    partition_key: key.map(Text::from).or_else(|| whole.partition_key.clone()),
+                    ..with_data(&whole, data)
+                };
+                part += 1;
+                if error.is_some() || self.matches(&record) {
+                    found.push(Decoded { record, error });
+                    kept += 1;
+                }
+            }
+        };
+        match &aggregate {
+            None => add(data, None),
+            Some(aggregate) => {
+                for (data, key) in aggregate.records().zip(aggregate.partition_keys()) {
+                    add(data, key);
+                }
+            }
+        }
+        if let Some(last) = found[start..].last_mut() {
+            last.record.is_last = true;
+        }
+    }
+
+    /// The user records in what a transformation has made of `record`.
+    pub(crate) fn split_transformed(&self, record: &UserRecord, data: Blob) -> Vec<Decoded> {
+        if self.keeps_records {
+            return vec![with_data(record, data).into()];
+        }
+        let documents = documents(&self.after_transform, data);
+        let count = documents.len();
+        let pieces = documents.into_iter().zip(0..).enumerate();
+        let pieces = pieces.map(|(index, ((data, error), piece))| Decoded {
+            record: UserRecord {
+                piece,
+                is_last: record.is_last && index + 1 == count,
+                ..with_data(record, data)
+            },
+            error,
+        });
+        pieces.collect()
+    }
+
+    /// The user records in a dead letter that could not be decoded.
+    pub(crate) fn split_again(&self, record: &UserRecord) -> Vec<Decoded> {
+        let Some(decoder) = &self.decoder else {
+            return vec![record.clone().into()];
+        };
+        let pieces = documents(decoder, record.data.clone()).into_iter().zip(0..);
+        let pieces = pieces.map(|((data, error), piece)| Decoded {
+            record: UserRecord {
+                piece,
+                ..with_data(record, data)
+            },
+            error,
+        });
+        let matching = pieces.filter(|it| it.error.is_some() || self.matches(&it.record));
+        matching.collect()
+    }
+
+    fn matches(&self, record: &UserRecord) -> bool {
+        self.filter.is_empty()
+            || match record.json() {
+                Ok(json) => self.filter.matches_json(json),
+                // It may have a byte order mark, which the target gets too.
+                Err(_) => self.filter.matches(record.data.as_ref()),
+            }
+    }
+}
+
+impl From<UserRecord> for Decoded {
+    fn from(record: UserRecord) -> Self {
+        Self {
+            record,
+            error: None,
+        }
+    }
+}
+
+/// The documents in `data`, or the data itself with the reason why it has none.
+fn documents(decoder: &Decoder, data: Blob) -> Vec<(Blob, Option<String>)> {
+    let mut documents = Vec::new();
+    match decoder.decode(data.clone(), &mut documents) {
+        Ok(()) => documents.into_iter().map(|it| (it, None)).collect(),
+        Err(error) => vec![(data, Some(error))],
+    }
+}
+
+/// The same place in the stream with other data, and nothing that was derived from the old data.
+fn with_data(record: &UserRecord, data: Blob) -> UserRecord {
+    UserRecord {
+        shard: record.shard.clone(),
+        sequence_number: record.sequence_number.clone(),
+        part: record.part,
+        kept_before: record.kept_before,
+        piece: record.piece,
+        is_last: record.is_last,
+        approximate_arrival_timestamp: record.approximate_arrival_timestamp,
+        partition_key: record.partition_key.clone(),
+        data,
+        ..UserRecord::default()
+    }
+}

@@ -1,0 +1,359 @@
+//! All that a pipe stores about its progress, and what of it has changed. Pure.
+//!
+//! **Invariant:** the changes of one moment are stored in one write. So the stored positions and the stored plan always fit.
+
+use std::collections::BTreeMap;
+
+use anabranch_consumers::Lease as ShardPosition;
+use anabranch_wire::Text;
+use anabranch_wire::pipe_state::{FILES, PipeEntries};
+use serde_json::{Value, json};
+
+use super::progress::Progress;
+use crate::batch::{Checkpoint, UserRecord};
+use crate::stored::{Confirmed, LaneMarks, Plan, PositionBuilder, StoredPosition};
+
+/// The states of windows in one write. The server takes 16 MiB.
+const STATE_BYTES_MAX: usize = 4 << 20;
+
+#[derive(Debug)]
+pub(super) struct Ledger {
+    builder: PositionBuilder,
+    shards: BTreeMap<Text, ShardLedger>,
+    /// Counts the changes.
+    version: u64,
+    /// The plan, and the version of its last change if that is not stored.
+    plan: (Option<Plan>, Option<u64>),
+    /// Other entries that are not stored yet, with their versions and sizes.
+    entries: BTreeMap<String, (Value, u64, usize)>,
+}
+
+#[derive(Debug)]
+struct ShardLedger {
+    /// The checkpoint before the first record.
+    start: &'static str,
+    progress: Progress,
+    lanes: Vec<LaneMarks>,
+    confirmed: Option<Confirmed>,
+    is_ended: bool,
+    /// The version of the last change, if that is not stored.
+    changed: Option<u64>,
+}
+
+/// Where a shard continues.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Resume {
+    /// All records up to this one are finished.
+    pub(super) position: Option<Text>,
+    pub(super) lanes: Vec<LaneMarks>,
+    pub(super) confirmed: Option<Confirmed>,
+    pub(super) is_ended: bool,
+}
+
+/// What a target that stores checkpoints says about a shard.
+#[derive(Clone, Debug)]
+pub(super) struct InTarget {
+    pub(super) checkpoint: Option<Checkpoint>,
+    /// See [`Confirmed::target`].
+    pub(super) target: u32,
+}
+
+impl Resume {
+    /// The stored position wins if it is later, because filtered records and dead letters never reach the target. But if
+    /// the target has lost what it confirmed, as after a failover, its own checkpoint wins.
+    pub(super) fn of(
+        stored: Option<&StoredPosition>,
+        lanes: usize,
+        in_target: Option<InTarget>,
+    ) -> Self {
+        let marks = stored.map(|it| it.lanes.clone());
+        let mut resume = Self {
+            position: stored.and_then(StoredPosition::sequence_number),
+            // With another `parallelism`, the keys are in other lanes.
+            lanes: (marks.filter(|it| it.len() == lanes))
+                .unwrap_or_else(|| vec![LaneMarks::default(); lanes]),
+            confirmed: None,
+            is_ended: stored.is_some_and(StoredPosition::is_ended),
+        };
+        let Some(InTarget { checkpoint, target }) = in_target else {
+            return resume;
+        };
+        let confirmed = stored.and_then(|it| it.confirmed.as_ref());
+        let has_lost = confirmed.is_some_and(|confirmed| match &checkpoint {
+            Some(checkpoint) => *checkpoint < confirmed.at,
+            // Another database starts where the pipe is.
+            None => confirmed.target == target,
+        });
+        if has_lost {
+            resume = Self::of(None, lanes, None);
+        }
+        for lane in &mut resume.lanes {
+            lane.done = lane.done.take().max(checkpoint.clone());
+        }
+        if let Some(whole) = checkpoint.as_ref().filter(|it| it.within.is_none()) {
+            resume.position = resume.position.max(Some(whole.sequence_number.clone()));
+        }
+        resume.confirmed = checkpoint.map(|at| Confirmed { at, target });
+        resume
+    }
+
+    /// The checkpoint from which the shard is read. `None`: the start of the pipe.
+    pub(super) fn floor(&self) -> Option<Checkpoint> {
+        let slowest = self.lanes.iter().map(|lane| lane.done.clone()).min();
+        let position = self.position.clone().map(Checkpoint::after);
+        position.max(slowest.flatten())
+    }
+}
+
+impl Ledger {
+    pub(super) fn new(builder: PositionBuilder, plan: Option<Plan>) -> Self {
+        Self {
+            builder,
+            shards: BTreeMap::new(),
+            version: 0,
+            plan: (plan, None),
+            entries: BTreeMap::new(),
+        }
+    }
+
+    /// Starts to follow a shard. Its entry is written only if it differs from `stored`.
+    pub(super) fn open(
+        &mut self,
+        shard: &Text,
+        start: &'static str,
+        resume: Resume,
+        stored: Option<&StoredPosition>,
+    ) {
+        let mut opened = ShardLedger {
+            start,
+            progress: Progress::after(resume.position),
+            lanes: resume.lanes,
+            confirmed: resume.confirmed,
+            is_ended: false,
+            changed: None,
+        };
+        let entry = opened.entry(&self.builder, shard);
+        if stored.is_none_or(|stored| !stored.has_same_progress(&entry)) {
+            self.version += 1;
+            opened.changed = Some(self.version);
+        }
+        self.shards.insert(shard.clone(), opened);
+    }
+
+    /// Notes records that were read, each with the number of its user records that are on their way.
+    pub(super) fn read(&mut self, shard: &Text, records: Vec<(Text, usize)>) {
+        if records.is_empty() {
+            return;
+        }
+        self.move_position(shard, |progress| {
+            for (sequence_number, user_records) in records {
+                progress.add(sequence_number, user_records);
+            }
+        });
+    }
+
+    /// Notes that `count` user records take the place of one. With 0, it is dropped or dead-lettered.
+    pub(super) fn replace(&mut self, record: &UserRecord, count: usize) {
+        self.move_position(&record.shard, |progress| {
+            progress.replace(&record.sequence_number, count);
+        });
+    }
+
+    /// Notes that the target has taken records of a lane. `is_in_order`: none before them is left in the lane. `target` is
+    /// set if the target stores checkpoints.
+    pub(super) fn delivered(
+        &mut self,
+        lane: usize,
+        records: &[UserRecord],
+        is_in_order: bool,
+        target: Option<u32>,
+    ) {
+        for of_shard in records.chunk_by(|a, b| a.shard == b.shard) {
+            let last = &of_shard[of_shard.len() - 1];
+            self.change(&last.shard, |shard| {
+                for record in of_shard {
+                    shard.progress.replace(&record.sequence_number, 0);
+                }
+                if is_in_order {
+                    shard.lanes[lane].done = Some(last.checkpoint());
+                }
+                let at = last.checkpoint();
+                shard.confirmed = target.map(|target| Confirmed { at, target });
+            });
+        }
+    }
+
+    /// Notes the end of the batch that a lane is about to send.
+    pub(super) fn sending(&mut self, shard: &Text, lane: usize, end: Option<Checkpoint>) {
+        let known = self.shards.get(shard);
+        if known.is_some_and(|known| known.lanes[lane].sending != end) {
+            self.change(shard, |shard| shard.lanes[lane].sending = end);
+        }
+    }
+
+    pub(super) fn set_plan(&mut self, plan: Option<Plan>) {
+        if self.plan.0 != plan {
+            self.version += 1;
+            self.plan = (plan, Some(self.version));
+        }
+    }
+
+    /// Notes that a closed shard is processed. Returns false, and changes nothing, if a record is left.
+    pub(super) fn end(&mut self, shard: &Text) -> bool {
+        let known = self.shards.get(shard);
+        let is_finished = known.is_some_and(|it| it.progress.is_finished());
+        if is_finished {
+            self.change(shard, |shard| shard.is_ended = true);
+        }
+        is_finished
+    }
+
+    /// Sets any other entry. `null` removes it.
+    pub(super) fn set(&mut self, key: String, value: Value) {
+        self.version += 1;
+        let bytes = value.to_string().len();
+        self.entries.insert(key, (value, self.version, bytes));
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// The next write, if a change up to the version `needed` is not stored.
+    pub(super) fn changes(&self, needed: u64) -> Option<Changes> {
+        let shards = self.shards.iter().filter(|(_, it)| it.changed.is_some());
+        let is_needed = self.plan.1.is_some()
+            || shards.clone().next().is_some()
+            || self.entries.values().any(|(_, at, _)| *at <= needed);
+        if !is_needed {
+            return None;
+        }
+        let mut entries = PipeEntries::new();
+        for (id, shard) in shards {
+            let entry = json!(shard.entry(&self.builder, id));
+            entries.insert(self.builder.entry_name(id), entry);
+        }
+        if self.plan.1.is_some() {
+            entries.insert(format!("{FILES}{}", self.builder.pipe), json!(self.plan.0));
+        }
+        let mut others: Vec<_> = self.entries.iter().collect();
+        others.sort_by_key(|(_, (_, version, _))| *version);
+        let (mut total, mut is_complete) = (0, true);
+        for (key, (value, version, bytes)) in others {
+            if total > STATE_BYTES_MAX {
+                is_complete = *version > needed;
+                break;
+            }
+            total += bytes;
+            entries.insert(key.clone(), value.clone());
+        }
+        Some(Changes {
+            entries,
+            version: self.version,
+            is_complete,
+        })
+    }
+
+    /// Notes that a write has succeeded. What has changed again since stays changed.
+    pub(super) fn stored(&mut self, changes: &Changes) {
+        let is_later = |version: &u64| *version > changes.version;
+        self.plan.1 = self.plan.1.filter(is_later);
+        self.shards.retain(|_, shard| {
+            shard.changed = shard.changed.filter(is_later);
+            shard.changed.is_some() || !shard.is_ended
+        });
+        self.entries
+            .retain(|key, (_, version, _)| is_later(version) || !changes.entries.contains_key(key));
+    }
+
+    fn change(&mut self, shard: &Text, change: impl FnOnce(&mut ShardLedger)) {
+        if let Some(shard) = self.shards.get_mut(shard) {
+            change(shard);
+            self.version += 1;
+            shard.changed = Some(self.version);
+        }
+    }
+
+    /// Counts as a change only if the position moves.
+    fn move_position(&mut self, shard: &Text, change: impl FnOnce(&mut Progress)) {
+        if let Some(shard) = self.shards.get_mut(shard) {
+            let before = shard.progress.position().cloned();
+            change(&mut shard.progress);
+            if shard.progress.position() != before.as_ref() {
+                self.version += 1;
+                shard.changed = Some(self.version);
+            }
+        }
+    }
+}
+
+/// One write.
+#[derive(Debug)]
+pub(super) struct Changes {
+    pub(super) entries: PipeEntries,
+    version: u64,
+    /// Whether it has all changes that were asked for.
+    pub(super) is_complete: bool,
+}
+
+impl ShardLedger {
+    fn entry(&self, builder: &PositionBuilder, shard: &str) -> StoredPosition {
+        let position = self.progress.position();
+        let checkpoint = match position {
+            _ if self.is_ended => ShardPosition::SHARD_END,
+            Some(number) => number.as_str(),
+            None => self.start,
+        };
+        let position = position.cloned().map(Checkpoint::after);
+        let ahead = |mark: &Option<Checkpoint>| mark.clone().filter(|_| *mark > position);
+        let lanes = self.lanes.iter().map(|lane| LaneMarks {
+            done: ahead(&lane.done),
+            sending: ahead(&lane.sending),
+        });
+        let mut lanes: Vec<_> = lanes.collect();
+        if self.is_ended || lanes.iter().all(|it| *it == LaneMarks::default()) {
+            lanes.clear();
+        }
+        StoredPosition {
+            position: builder.position(shard, checkpoint),
+            lanes,
+            confirmed: self.confirmed.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_that_lost_what_it_confirmed_gets_it_again() {
+        let builder = PositionBuilder {
+            pipe: "p".to_owned(),
+            worker: "w".to_owned(),
+            stream: "0:s:0".to_owned(),
+        };
+        let at = |text: &str| text.parse::<Checkpoint>().ok();
+        for (confirmed, (in_target, target), expected) in [
+            ("50", ("50", 1), "70"),
+            ("50", ("80", 1), "80"),
+            ("50", ("80.3.0", 1), "80.3.0"),
+            ("50", ("40", 1), "40"),
+            ("50", ("40.3.0", 2), "40.3.0"),
+            ("50", ("", 1), ""),
+            // Another database.
+            ("50", ("", 2), "70"),
+            // The position of an earlier release.
+            ("", ("40", 1), "70"),
+        ] {
+            let stored = StoredPosition {
+                position: builder.position("shard", "70"),
+                lanes: Vec::new(),
+                confirmed: at(confirmed).map(|at| Confirmed { at, target: 1 }),
+            };
+            let checkpoint = at(in_target);
+            let resume = Resume::of(Some(&stored), 1, Some(InTarget { checkpoint, target }));
+            assert_eq!(resume.floor(), at(expected), "{confirmed} {in_target}");
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The queue in front of a lane, which bounds the memory of the waiting records.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use anabranch_wire::Text;
+use tokio::sync::{Mutex, Notify, mpsc, oneshot};
+
+use super::budget::{Account, Budget, memory};
+use super::run::Stop;
+use crate::batch::UserRecord;
+
+#[derive(Debug)]
+pub(super) enum Item {
+    Records(Vec<UserRecord>),
+    Signal(Signal),
+}
+
+/// Says something about the records before it.
+#[derive(Debug)]
+pub(super) enum Signal {
+    /// They are all that a shard has in the batch that the last worker was sending.
+    Passed(Text),
+    /// They are all that had arrived at this time, in milliseconds since 1970, and all that an earlier worker has read.
+    CaughtUp(i64),
+    /// They are the last ones of a shard. The lane answers when it has finished them.
+    End(oneshot::Sender<()>),
+}
+
+#[derive(Debug)]
+struct Room {
+    account: Account,
+    bytes_max: usize,
+    bytes: AtomicUsize,
+    /// Lets the senders wait one after the other.
+    turn: Mutex<()>,
+    freed: Notify,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Sender {
+    items: mpsc::UnboundedSender<(Item, usize)>,
+    room: Arc<Room>,
+}
+
+#[derive(Debug)]
+pub(super) struct Receiver {
+    items: mpsc::UnboundedReceiver<(Item, usize)>,
+    room: Arc<Room>,
+    /// The memory of the records that were received and are not finished.
+    received: usize,
+}
+
+pub(super) fn queue(budget: &Arc<Budget>, bytes_max: usize) -> (Sender, Receiver) {
+    let (sender, items) = mpsc::unbounded_channel();
+    let room = Arc::new(Room {
+        account: Account::new(budget),
+        bytes_max,
+        bytes: AtomicUsize::new(0),
+        turn: Mutex::new(()),
+        freed: Notify::new(),
+    });
+    let sender = Sender {
+        items: sender,
+        room: Arc::clone(&room),
+    };
+    let receiver = Receiver {
+        items,
+        room,
+        received: 0,
+    };
+    (sender, receiver)
+}
+
+impl Sender {
+    /// Waits for room. An empty queue always has some.
+    pub(super) async fn send(&self, records: Vec<UserRecord>) -> Result<(), Stop> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let room = &self.room;
+        let _turn = room.turn.lock().await;
+        loop {
+            let queued = room.bytes.load(Relaxed);
+            if queued == 0 || (queued < room.bytes_max && !room.account.is_short()) {
+                break;
+            }
+            tokio::select! {
+                biased;
+                () = self.items.closed() => return Err(Stop::Stopped),
+                () = room.freed.notified() => {}
+            }
+        }
+        let bytes = records.iter().map(memory).sum();
+        room.account.take(bytes);
+        room.bytes.fetch_add(bytes, Relaxed);
+        let sent = self.items.send((Item::Records(records), bytes));
+        sent.map_err(|_| Stop::Stopped)
+    }
+
+    pub(super) fn signal(&self, signal: Signal) -> Result<(), Stop> {
+        let sent = self.items.send((Item::Signal(signal), 0));
+        sent.map_err(|_| Stop::Stopped)
+    }
+}
+
+impl Receiver {
+    /// `None` if the senders are gone, which does not mean that their shards have ended.
+    pub(super) async fn recv(&mut self) -> Option<Item> {
+        let (item, bytes) = self.items.recv().await?;
+        self.received += bytes;
+        self.room.bytes.fetch_sub(bytes, Relaxed);
+        self.room.freed.notify_one();
+        Some(item)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// Gives back the memory of the received records, except for `bytes`.
+    pub(super) fn keep(&mut self, bytes: usize) {
+        let finished = self.received.saturating_sub(bytes);
+        self.received -= finished;
+        self.room.account.give_back(finished);
+    }
+
+    pub(super) fn batch_memory_max(&self) -> usize {
+        self.room.account.batch_memory_max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn large_records_wait_for_room() {
+        for (budget, bytes_max) in [(usize::MAX, 4 << 20), (4 << 20, usize::MAX)] {
+            let (sender, mut receiver) = queue(&Arc::new(Budget::new(budget)), bytes_max);
+            let records = || vec![UserRecord::of(vec![0; 5 << 20])];
+            sender.send(records()).await.expect("empty");
+            let mut second = Box::pin(sender.send(records()));
+            assert!((&mut second).now_or_never().is_none());
+            assert!(receiver.recv().await.is_some());
+            second.await.expect("empty again");
+        }
+    }
+}

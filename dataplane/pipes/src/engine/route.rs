@@ -1,0 +1,218 @@
+//! The lanes of one shard. The records of a partition key always take the same one, so they stay in order.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anabranch_wire::Text;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::feeder::{Feeder, hold};
+use super::intake::Decoded;
+use super::lane::{Lane, Output, ShardHandle, Unfinished};
+use super::queue::{Sender, Signal, queue};
+use super::run::{Run, Stop};
+use crate::batch::{Checkpoint, UserRecord};
+use crate::dead_letters::Stage;
+use crate::report::Place;
+use crate::stored::{LaneMarks, Plan};
+use crate::targets::Confirmation;
+
+/// The memory of the records that wait for one lane of a shard.
+const QUEUE_BYTES_MAX: usize = 8 << 20;
+
+/// The lane that all shards of a file target share.
+#[derive(Debug)]
+pub(super) struct FileLane {
+    queue: Sender,
+    /// The files that the last worker was writing.
+    plan: Option<(Plan, CancellationToken)>,
+}
+
+impl FileLane {
+    /// `None` if the target takes no files.
+    pub(super) fn start(run: &Arc<Run>, plan: Option<Plan>) -> Option<Self> {
+        if !run.writes_files() {
+            return None;
+        }
+        // The next files fill while the last ones are written.
+        let (queue, receiver) = queue(&run.budget, run.pipe().batch.bytes_max.max(QUEUE_BYTES_MAX));
+        let done = CancellationToken::new();
+        let unfinished = plan.clone().map(|plan| Unfinished {
+            shards: plan.ends.keys().map(|it| Text::from(&**it)).collect(),
+            files: Some((plan, done.clone())),
+        });
+        let lane = Lane::new(run, ShardHandle::default(), 0, Output::Target);
+        run.tasks.spawn(lane.run(receiver, unfinished));
+        let plan = plan.map(|plan| (plan, done));
+        Some(Self { queue, plan })
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Route {
+    run: Arc<Run>,
+    place: Place,
+    entries: Vec<Entry>,
+    /// An earlier worker has finished the records of each lane up to here.
+    done: Vec<Option<Checkpoint>>,
+    /// The last record in the batches that it was sending.
+    pub(super) planned_end: Option<Text>,
+}
+
+#[derive(Debug)]
+enum Entry {
+    Feeder(Box<Feeder>),
+    /// A lane that transforms the records, and has the feeder.
+    Transform(Sender),
+}
+
+impl Route {
+    /// Starts one lane for each of `marks`. `transforms` is false for records that are transformed already.
+    pub(super) fn start(
+        run: &Arc<Run>,
+        shard: &ShardHandle,
+        marks: Vec<LaneMarks>,
+        files: Option<&FileLane>,
+        transforms: bool,
+    ) -> Self {
+        let mut route = Self {
+            run: Arc::clone(run),
+            place: run.report.new_place(),
+            entries: Vec::new(),
+            done: marks.iter().map(|it| it.done.clone()).collect(),
+            planned_end: None,
+        };
+        for (index, marks) in marks.into_iter().enumerate() {
+            let feeder = Box::new(feeder(run, shard, index, marks, files));
+            let end = feeder.planned_end.as_ref();
+            route.planned_end = (route.planned_end).max(end.map(|it| it.sequence_number.clone()));
+            let entry = match run.outputs.transform.clone().filter(|_| transforms) {
+                None => Entry::Feeder(feeder),
+                Some(transform) => {
+                    let (queue, receiver) = queue(&run.budget, QUEUE_BYTES_MAX);
+                    let output = Output::Transform(transform, feeder);
+                    let lane = Lane::new(run, shard.clone(), index, output);
+                    run.tasks.spawn(lane.run(receiver, None));
+                    Entry::Transform(queue)
+                }
+            };
+            route.entries.push(entry);
+        }
+        route
+    }
+
+    /// Waits until the lanes have room for the records.
+    pub(super) async fn send(&mut self, records: Vec<Decoded>) -> Result<(), Stop> {
+        let count = self.entries.len();
+        if count == 1 {
+            return self.send_to(0, records).await;
+        }
+        let mut by_lane: Vec<Vec<Decoded>> = (0..count).map(|_| Vec::new()).collect();
+        for decoded in records {
+            let key = decoded.record.partition_key.as_deref().unwrap_or_default();
+            by_lane[crc32fast::hash(key.as_bytes()) as usize % count].push(decoded);
+        }
+        for (index, records) in by_lane.into_iter().enumerate() {
+            self.send_to(index, records).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_to(&mut self, index: usize, records: Vec<Decoded>) -> Result<(), Stop> {
+        let queue = match &mut self.entries[index] {
+            Entry::Feeder(feeder) => return feeder.feed(records).await,
+            Entry::Transform(queue) => queue,
+        };
+        let mut decodable = Vec::with_capacity(records.len());
+        for decoded in records {
+            if is_done(self.done[index].as_ref(), &decoded.record) {
+                self.run.journal.ledger().replace(&decoded.record, 0);
+            } else if decoded.error.is_none() {
+                decodable.push(decoded.record);
+            } else {
+                queue.send(std::mem::take(&mut decodable)).await?;
+                hold(&self.run, self.place, decoded, Stage::DECODED, true).await?;
+            }
+        }
+        queue.send(decodable).await
+    }
+
+    /// See [`Signal::CaughtUp`].
+    pub(super) async fn caught_up(&mut self, time: i64) -> Result<(), Stop> {
+        self.planned_end = None;
+        for entry in &mut self.entries {
+            entry.signal(Signal::CaughtUp(time)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns when all records are finished.
+    pub(super) async fn end(mut self) -> Result<(), Stop> {
+        let mut answers = Vec::new();
+        for entry in &mut self.entries {
+            let (answer, answered) = oneshot::channel();
+            entry.signal(Signal::End(answer)).await?;
+            answers.push(answered);
+        }
+        for answered in answers {
+            answered.await.map_err(|_| Stop::Stopped)?;
+        }
+        Ok(())
+    }
+}
+
+impl Entry {
+    async fn signal(&mut self, signal: Signal) -> Result<(), Stop> {
+        match self {
+            Self::Feeder(feeder) => feeder.signal(signal).await,
+            Self::Transform(queue) => queue.signal(signal),
+        }
+    }
+}
+
+/// Whether everything that a transformation makes of `record` is finished.
+fn is_done(done: Option<&Checkpoint>, record: &UserRecord) -> bool {
+    done.is_some_and(|done| {
+        *done
+            >= Checkpoint {
+                sequence_number: record.sequence_number.clone(),
+                within: Some((record.part, u32::MAX)),
+            }
+    })
+}
+
+/// Starts the lane of the feeder, unless it is the one for files.
+fn feeder(
+    run: &Arc<Run>,
+    shard: &ShardHandle,
+    index: usize,
+    LaneMarks { done, sending }: LaneMarks,
+    files: Option<&FileLane>,
+) -> Feeder {
+    let plan = files.and_then(|files| files.plan.as_ref());
+    let (lane, planned_end) = if let Some(files) = files {
+        let end = plan.and_then(|(plan, _)| plan.ends.get(shard.id.as_str()));
+        (files.queue.clone(), end.cloned())
+    } else {
+        let repeats = run.capabilities.confirmation == Confirmation::SameBatch;
+        let end = sending.filter(|end| repeats && Some(end) > done.as_ref());
+        let unfinished = end.as_ref().map(|_| Unfinished {
+            shards: BTreeSet::from([shard.id.clone()]),
+            files: None,
+        });
+        let (queue, receiver) = queue(&run.budget, QUEUE_BYTES_MAX);
+        let lane = Lane::new(run, shard.clone(), index, Output::Target);
+        run.tasks.spawn(lane.run(receiver, unfinished));
+        (queue, end)
+    };
+    Feeder {
+        run: Arc::clone(run),
+        shard: shard.id.clone(),
+        place: run.report.new_place(),
+        lane,
+        done,
+        planned_end,
+        plan_done: plan.map(|(_, done)| done.clone()),
+    }
+}

@@ -1,0 +1,381 @@
+//! Runs real workers against a simulated stream, state and target, in paused time. A seed decides everything.
+//!
+//! For two minutes, workers are killed, stopped and cut off; requests are lost, come late or hang; answers are lost;
+//! subscriptions go silent; the target is down; the database fails over; shards split and merge. Then the faults end.
+//!
+//! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
+
+mod targets;
+mod world;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_crds::{DesiredPipe, Pipe, Secrets};
+use anabranch_wire::{Aggregate, Blob};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use self::targets::{Document, Fate};
+use self::world::{KEYS, Link, World, chance, shard_id, up_to};
+use super::Worker;
+use super::budget::Budget;
+use crate::configured::ConfiguredPipe;
+use crate::state::PipeState;
+
+const FAULT_TIME: Duration = Duration::from_mins(2);
+/// After the faults, everything is delivered within this time.
+const RECOVERY_TIME: Duration = Duration::from_mins(5);
+/// A KPL aggregate of three empty records.
+const AGGREGATE: &[u8] = b"\xf3\x89\x9a\xc2\
+    \x1a\x04\x08\x00\x1a\x00\x1a\x04\x08\x00\x1a\x00\x1a\x04\x08\x00\x1a\x00\
+    \xfa\x06\x91\x4a\x00\xeb\x22\xeb\xf2\x41\xee\xed\x23\x8e\x7a\xf4";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Function,
+    Windows,
+    Http,
+    Database,
+    Files,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Scenario {
+    kind: Kind,
+    transforms: bool,
+    /// Whether the target says which records it rejects.
+    names_records: bool,
+    fails_over: bool,
+}
+
+impl Scenario {
+    fn of(seed: u64) -> Self {
+        let kind = match seed % 5 {
+            0 => Kind::Function,
+            1 => Kind::Windows,
+            2 => Kind::Http,
+            3 => Kind::Database,
+            _ => Kind::Files,
+        };
+        Self {
+            kind,
+            transforms: !matches!(kind, Kind::Function | Kind::Windows) && chance(400),
+            names_records: fastrand::bool(),
+            fails_over: kind == Kind::Database && chance(400),
+        }
+    }
+
+    /// The manifest decides how records are decoded. Nothing connects to its target.
+    fn pipe(self) -> Arc<ConfiguredPipe> {
+        let to = match self.kind {
+            Kind::Function => json!({ "function": {} }),
+            Kind::Windows => json!({ "function": { "tumblingWindow": "5s" } }),
+            Kind::Http => json!({ "http": { "url": "http://127.0.0.1" } }),
+            Kind::Database => {
+                json!({ "postgresql": { "url": "postgresql://127.0.0.1", "table": "t" } })
+            }
+            Kind::Files => json!({ "s3": { "bucket": "records", "format": "Parquet" } }),
+        };
+        let is_parallel = matches!(self.kind, Kind::Function | Kind::Http);
+        let window = ["1ms", "300ms", "3s"][fastrand::usize(..3)];
+        let mut spec = json!({
+            "stream": "s",
+            "to": to,
+            "filter": [{ "data": { "fate": [{ "anything-but": "Filtered" }] } }],
+            "parallelism": if is_parallel { fastrand::u32(1..=3) } else { 1 },
+            "batch": { "records": fastrand::u32(2..40), "window": window },
+            "retry": { "attempts": fastrand::u32(..3) },
+        });
+        if self.transforms {
+            spec["transform"] = json!({});
+        }
+        let object = json!({
+            "apiVersion": "anabranch.dev/v1alpha1",
+            "kind": "Pipe",
+            "metadata": { "name": "p" },
+            "spec": spec,
+        });
+        let object: Pipe = serde_json::from_value(object).expect("a manifest");
+        let pipe = DesiredPipe::of(&object).expect("valid");
+        Arc::new(ConfiguredPipe::new(pipe, &Secrets::new()))
+    }
+
+    fn fate(self) -> Fate {
+        match fastrand::u32(..100) {
+            0..12 => Fate::Filtered,
+            12..14 => Fate::FailsCheck,
+            14..16 => Fate::FailsSend,
+            16..18 if self.transforms => Fate::FailsTransform,
+            18..26 if self.transforms => Fate::Dropped,
+            26..34 if self.transforms && self.kind != Kind::Http => Fate::Doubled,
+            _ => Fate::Good,
+        }
+    }
+}
+
+struct Process {
+    id: String,
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+struct Simulation {
+    world: Arc<World>,
+    pipes: watch::Sender<Vec<Arc<ConfiguredPipe>>>,
+    workers: Vec<Process>,
+    started: u32,
+    put: Vec<Document>,
+}
+
+impl Simulation {
+    fn start_worker(&mut self) {
+        self.started += 1;
+        let id = format!("w{}", self.started);
+        let link = Arc::new(Link {
+            world: Arc::clone(&self.world),
+            worker: id.clone(),
+        });
+        let state = PipeState {
+            store: link.clone(),
+        };
+        let names = (format!("g{}", fastrand::u32(..2)), id.clone());
+        let budget = Budget::new(if fastrand::bool() { 1 << 30 } else { 2_000 });
+        let worker = Worker::with(names, self.pipes.subscribe(), state, link, budget);
+        let stop = CancellationToken::new();
+        let task = tokio::spawn(worker.run(stop.clone()));
+        self.workers.push(Process { id, stop, task });
+    }
+
+    fn restart_workers(&mut self) {
+        for worker in std::mem::take(&mut self.workers) {
+            worker.task.abort();
+            self.start_worker();
+        }
+    }
+
+    fn put_record(&mut self, key: u32, fate: Option<Fate>) {
+        let scenario = self.world.scenario;
+        let mut next = || {
+            let id = u32::try_from(self.put.len() * 2).expect("few");
+            let fate = fate.unwrap_or_else(|| scenario.fate());
+            let document = Document { id, key, fate };
+            self.put.push(document);
+            Blob::from(json!(document).to_string().into_bytes())
+        };
+        let data = if matches!(scenario.kind, Kind::Function | Kind::Windows) || chance(600) {
+            next()
+        } else {
+            let empty = Aggregate::parse(&Blob::from(AGGREGATE)).expect("an aggregate");
+            empty.filter_map(|_| Some(next())).to_blob()
+        };
+        self.world.put(key, data);
+    }
+
+    fn fault(&mut self) {
+        let (world, until) = (Arc::clone(&self.world), Instant::now() + up_to(25_000));
+        let owner = world.facts().state.get("lease/p").cloned();
+        let owner = owner.unwrap_or_default()["owner"].take();
+        let mut workers = self.workers.iter();
+        let index = workers.position(|it| owner == *it.id).unwrap_or(0);
+        match fastrand::u32(..10) {
+            0 | 1 => {
+                self.workers.remove(index).task.abort();
+                self.start_worker();
+            }
+            2 => {
+                self.workers.remove(index).stop.cancel();
+                self.start_worker();
+            }
+            3 => {
+                let id = self.workers[index].id.clone();
+                world.facts().cut_off.insert(id, until);
+            }
+            4 => world.facts().target_down = Some(until - Duration::from_secs(10)),
+            5 if world.scenario.fails_over => {
+                let writes = &mut world.facts().received.writes;
+                writes.truncate(writes.len().saturating_sub(fastrand::usize(..20)));
+            }
+            // Several at once, as `UpdateShardCount` does.
+            _ => (0..fastrand::u32(1..=3)).for_each(|_| world.reshard(fastrand::u32(1..KEYS))),
+        }
+    }
+
+    async fn run(&mut self) -> Result<(), String> {
+        self.start_worker();
+        self.start_worker();
+        self.world.facts().has_faults = true;
+        let end = Instant::now() + FAULT_TIME;
+        while Instant::now() < end {
+            sleep(up_to(400)).await;
+            self.put_record(fastrand::u32(..KEYS), None);
+            if chance(25) {
+                self.fault();
+            }
+        }
+        self.world.facts().has_faults = false;
+        if self.world.scenario.fails_over {
+            // A shard without new records notices a failover only at the next start.
+            self.restart_workers();
+        }
+        self.settle(Self::check_records).await?;
+        for key in 0..KEYS {
+            self.put_record(key, Some(Fate::Filtered));
+        }
+        self.settle(Self::check_positions).await?;
+        for shard in &mut self.world.facts().shards {
+            shard.has_expired = shard.is_closed;
+        }
+        self.restart_workers();
+        self.settle(Self::check_leftovers).await?;
+        self.check_records()?;
+        self.check_order()
+    }
+
+    async fn settle(&self, check: fn(&Self) -> Result<(), String>) -> Result<(), String> {
+        let deadline = Instant::now() + RECOVERY_TIME;
+        while check(self).is_err() && Instant::now() < deadline {
+            sleep(Duration::from_secs(10)).await;
+        }
+        check(self)
+    }
+
+    /// The IDs in the order in which the target has taken them.
+    fn delivered(&self) -> Vec<u32> {
+        let received = &self.world.facts().received;
+        let written = received.writes.iter().flat_map(|it| &it.documents);
+        let in_windows = received.windows.values().flatten().flatten().copied();
+        written.map(|it| it.id).chain(in_windows).collect()
+    }
+
+    /// Each document is delivered, filtered or dead-lettered, as its fate says.
+    fn check_records(&self) -> Result<(), String> {
+        let (mut good, mut bad) = (BTreeSet::new(), BTreeSet::new());
+        for &Document { id, fate, .. } in &self.put {
+            match fate {
+                Fate::Good => good.extend([id]),
+                Fate::Doubled => good.extend([id, id + 1]),
+                Fate::FailsCheck | Fate::FailsSend | Fate::FailsTransform => bad.extend([id]),
+                Fate::Filtered | Fate::Dropped => {}
+            }
+        }
+        let all = self.delivered();
+        let delivered: BTreeSet<u32> = all.iter().copied().collect();
+        let facts = self.world.facts();
+        let dead = &facts.received.dead_letters;
+        for (problem, mut ids) in [
+            ("is not delivered", good.difference(&delivered)),
+            ("must not be delivered", delivered.difference(&good)),
+            ("is not dead-lettered", bad.difference(dead)),
+            ("must not be dead-lettered", dead.difference(&bad)),
+        ] {
+            if let Some(id) = ids.next() {
+                return Err(format!("document {id} {problem}"));
+            }
+        }
+        let repeated = all.len() - delivered.len();
+        if repeated > 0 && self.world.scenario.kind != Kind::Function {
+            return Err(format!("{repeated} documents are delivered twice"));
+        }
+        match facts.received.windows.iter().find(|(_, it)| it.len() > 1) {
+            Some((window, _)) => Err(format!("the window {window:?} has ended twice")),
+            None => Ok(()),
+        }
+    }
+
+    /// The first delivery of each document follows those of the earlier ones with its key.
+    fn check_order(&self) -> Result<(), String> {
+        if self.world.scenario.fails_over {
+            // A child can have new rows before the pipe notices what its parent has lost.
+            return Ok(());
+        }
+        let (mut seen, mut last) = (BTreeSet::new(), BTreeMap::new());
+        for id in self.delivered().into_iter().filter(|id| seen.insert(*id)) {
+            let key = self.put[id as usize / 2].key;
+            if let Some(earlier) = last.insert(key, id).filter(|earlier| *earlier > id) {
+                return Err(format!("document {id} of key {key} follows {earlier}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The pipe has no lag.
+    fn check_positions(&self) -> Result<(), String> {
+        let facts = self.world.facts();
+        for (index, shard) in facts.shards.iter().enumerate() {
+            let key = format!("position/p/000000000000:s:0:{}", shard_id(index));
+            let stored = &facts.state.get(&key).unwrap_or(&Value::Null)["checkpoint"];
+            let expected = match shard.records.last() {
+                _ if shard.is_closed => "SHARD_END",
+                Some(last) => last.sequence_number.as_str(),
+                None => "TRIM_HORIZON",
+            };
+            if stored != expected {
+                return Err(format!("{key} is {stored} instead of {expected}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The state has nothing about killed workers and expired shards.
+    fn check_leftovers(&self) -> Result<(), String> {
+        let facts = self.world.facts();
+        let count = |prefix| {
+            facts
+                .state
+                .keys()
+                .filter(|it| it.starts_with(prefix))
+                .count()
+        };
+        let open = facts.shards.iter().filter(|it| !it.is_closed).count();
+        let is_clean = count("worker/") == self.workers.len()
+            && count("position/") == open
+            && count("window/") <= open
+            && count("file/") == 0;
+        let problem = || format!("left in the state: {:?}", facts.state.keys());
+        is_clean.then_some(()).ok_or_else(problem)
+    }
+}
+
+/// Returns what was delivered.
+fn simulate(seed: u64) -> Result<Vec<u32>, String> {
+    fastrand::seed(seed);
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build();
+    runtime.expect("a runtime").block_on(async {
+        let scenario = Scenario::of(seed);
+        let mut simulation = Simulation {
+            world: World::new(scenario),
+            pipes: watch::channel(vec![scenario.pipe()]).0,
+            workers: Vec::new(),
+            started: 0,
+            put: Vec::new(),
+        };
+        let result = simulation.run().await;
+        let result = result.map_err(|problem| format!("seed {seed}, {scenario:?}: {problem}"));
+        result.map(|()| simulation.delivered())
+    })
+}
+
+#[test]
+fn every_record_arrives_despite_faults() {
+    let is_night = std::env::var("ANABRANCH_NIGHTLY").is_ok_and(|it| !it.is_empty());
+    let default = if is_night { "1..3000" } else { "1..100" };
+    let seeds = std::env::var("PIPE_SEEDS").unwrap_or_else(|_| default.to_owned());
+    let (first, last) = seeds.split_once("..").unwrap_or((&seeds, &seeds));
+    let [first, last] = [first, last].map(|it| it.parse::<u64>().expect("FIRST..LAST"));
+    let failures = (first..=last).filter_map(|seed| simulate(seed).err());
+    let failures: Vec<String> = failures.take(10).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    for seed in 1..=5 {
+        assert_eq!(simulate(seed), simulate(seed));
+    }
+}

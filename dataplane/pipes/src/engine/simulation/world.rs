@@ -1,0 +1,358 @@
+//! Everything outside the workers: a stream, the replicated state, and a network that fails.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
+use anabranch_wire::pipe_state::PipeEntries;
+use anabranch_wire::shapes::{ChildShard, HashKeyRange, Record, Shard, StreamDescriptionSummary};
+use anabranch_wire::{Blob, Text, Timestamp};
+use async_trait::async_trait;
+use futures_util::StreamExt as _;
+use futures_util::stream::unfold;
+use serde_json::Value;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Scenario;
+use super::targets::{self, Received};
+use crate::batch::Source;
+use crate::configured::ConfiguredPipe;
+use crate::engine::services::{Outputs, Services, ShardEvents};
+use crate::state::StateStore;
+use crate::targets::{DeliveryError, ShardStates};
+
+/// Partition keys are the numbers below this one, and are their own hash keys.
+pub(super) const KEYS: u32 = 12;
+const START_MILLIS: i64 = 1_767_312_000_000;
+/// That of the real client.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug)]
+pub(super) struct World {
+    pub(super) scenario: Scenario,
+    started: Instant,
+    /// A shard has a new record, or has ended.
+    changed: Notify,
+    facts: Mutex<Facts>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Facts {
+    pub(super) has_faults: bool,
+    pub(super) shards: Vec<StreamShard>,
+    pub(super) state: PipeEntries,
+    pub(super) received: Received,
+    /// Until when a worker does not reach the server. It still reaches the target.
+    pub(super) cut_off: BTreeMap<String, Instant>,
+    pub(super) target_down: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct StreamShard {
+    pub(super) keys: Range<u32>,
+    parents: Vec<usize>,
+    pub(super) records: Vec<Record>,
+    pub(super) is_closed: bool,
+    pub(super) has_expired: bool,
+}
+
+pub(super) fn shard_id(index: usize) -> String {
+    format!("shardId-{index:012}")
+}
+
+fn shard_index(id: &str) -> usize {
+    id["shardId-".len()..].parse().expect("a shard ID")
+}
+
+/// True with a probability of `per_mille`.
+pub(super) fn chance(per_mille: u32) -> bool {
+    fastrand::u32(..1000) < per_mille
+}
+
+pub(super) fn up_to(millis: u64) -> Duration {
+    Duration::from_millis(fastrand::u64(1..=millis))
+}
+
+impl World {
+    pub(super) fn new(scenario: Scenario) -> Arc<Self> {
+        let mut facts = Facts::default();
+        facts.add_shard(0..KEYS / 2, Vec::new());
+        facts.add_shard(KEYS / 2..KEYS, Vec::new());
+        Arc::new(Self {
+            scenario,
+            started: Instant::now(),
+            changed: Notify::new(),
+            facts: Mutex::new(facts),
+        })
+    }
+
+    pub(super) fn facts(&self) -> MutexGuard<'_, Facts> {
+        self.facts.lock().expect("no panic")
+    }
+
+    pub(super) fn now(&self) -> i64 {
+        START_MILLIS + i64::try_from(self.started.elapsed().as_millis()).expect("minutes")
+    }
+
+    pub(super) fn put(&self, key: u32, data: Blob) {
+        let mut facts = self.facts();
+        let mut shards = facts.shards.iter_mut().enumerate();
+        let found = shards.find(|(_, it)| !it.is_closed && it.keys.contains(&key));
+        let (index, shard) = found.expect("the open shards have all keys");
+        shard.records.push(Record {
+            sequence_number: Text::from(format!("1{index:03}{:06}", shard.records.len())),
+            approximate_arrival_timestamp: Some(Timestamp(self.now())),
+            data,
+            partition_key: Some(Text::from(key.to_string())),
+            encryption_type: None,
+        });
+        self.changed.notify_waiters();
+    }
+
+    /// Splits the shard of `key` before it, or merges the two shards that meet there.
+    pub(super) fn reshard(&self, key: u32) {
+        let mut facts = self.facts();
+        let [left, right] = [key - 1, key].map(|key| {
+            let mut shards = facts.shards.iter();
+            let found = shards.position(|it| !it.is_closed && it.keys.contains(&key));
+            found.expect("the open shards have all keys")
+        });
+        let keys = facts.shards[left].keys.start..facts.shards[right].keys.end;
+        facts.shards[left].is_closed = true;
+        facts.shards[right].is_closed = true;
+        if left == right {
+            facts.add_shard(keys.start..key, vec![left]);
+            facts.add_shard(key..keys.end, vec![left]);
+        } else {
+            facts.add_shard(keys, vec![left, right]);
+        }
+        self.changed.notify_waiters();
+    }
+
+    /// A request and its answer. `None`: the connection broke, before or after the effect. The effect can also come long
+    /// after that, or the call never ends. Killing the caller does not take the request back.
+    pub(super) async fn exchange<T: Send + 'static>(
+        self: &Arc<Self>,
+        effect: impl FnOnce(&mut Facts) -> T + Send + 'static,
+    ) -> Option<T> {
+        let has_faults = self.facts().has_faults;
+        let fails = |per_mille| has_faults && chance(per_mille);
+        if fails(15) {
+            sleep(up_to(50)).await;
+            return None;
+        }
+        let is_late = fails(15);
+        let (world, delay) = (Arc::clone(self), up_to(if is_late { 8_000 } else { 40 }));
+        let request = tokio::spawn(async move {
+            sleep(delay).await;
+            effect(&mut world.facts())
+        });
+        if is_late {
+            sleep(up_to(50)).await;
+            return None;
+        }
+        if fails(3) {
+            pending::<()>().await;
+        }
+        let answer = request.await.expect("no panic");
+        sleep(up_to(40)).await;
+        (!fails(15)).then_some(answer)
+    }
+}
+
+impl Facts {
+    fn add_shard(&mut self, keys: Range<u32>, parents: Vec<usize>) {
+        self.shards.push(StreamShard {
+            keys,
+            parents,
+            ..StreamShard::default()
+        });
+    }
+
+    fn listed(&self) -> Vec<Shard> {
+        let shards = self.shards.iter().enumerate();
+        let shards = shards.filter(|(_, it)| !it.has_expired);
+        let listed = shards.map(|(index, shard)| Shard {
+            shard_id: shard_id(index),
+            parent_shard_id: shard.parents.first().copied().map(shard_id),
+            adjacent_parent_shard_id: shard.parents.get(1).copied().map(shard_id),
+            hash_key_range: shard.hash_keys(),
+            ..Shard::default()
+        });
+        listed.collect()
+    }
+
+    /// The next event of a subscription that has sent the records before `next`.
+    fn event(&self, index: usize, next: &mut usize) -> Option<ShardEvent> {
+        let shard = &self.shards[index];
+        let records = shard.records.iter().skip(*next);
+        let records: Vec<_> = records.take(fastrand::usize(1..12)).cloned().collect();
+        *next += records.len();
+        if !records.is_empty() {
+            return Some(ShardEvent::Records(records));
+        }
+        let children = self.shards.iter().enumerate();
+        let children = children.filter(|(_, it)| it.parents.contains(&index));
+        let children = children.map(|(index, child)| ChildShard {
+            shard_id: shard_id(index),
+            parent_shards: child.parents.iter().copied().map(shard_id).collect(),
+            hash_key_range: child.hash_keys(),
+        });
+        let children = children.collect();
+        shard.is_closed.then_some(ShardEvent::Ended { children })
+    }
+}
+
+impl StreamShard {
+    fn hash_keys(&self) -> HashKeyRange {
+        HashKeyRange {
+            starting_hash_key: self.keys.start.to_string(),
+            ending_hash_key: (self.keys.end - 1).to_string(),
+        }
+    }
+}
+
+/// The index of the record at `position`.
+fn ordinal(position: &Position) -> usize {
+    let of = |number: &str| number[4..].parse::<usize>().expect("a sequence number");
+    match position {
+        Position::At(number) => of(number),
+        Position::After(number) => of(number) + 1,
+        _ => 0,
+    }
+}
+
+/// The world as one worker reaches it.
+#[derive(Clone, Debug)]
+pub(super) struct Link {
+    pub(super) world: Arc<World>,
+    pub(super) worker: String,
+}
+
+impl Link {
+    fn cut_off_until(&self) -> Option<Instant> {
+        let until = self.world.facts().cut_off.get(&self.worker).copied();
+        until.filter(|until| *until > Instant::now())
+    }
+
+    async fn call<T: Send + 'static>(
+        &self,
+        effect: impl FnOnce(&mut Facts) -> T + Send + 'static,
+    ) -> Result<T, CallError> {
+        if self.cut_off_until().is_some() {
+            sleep(up_to(5_000)).await;
+            return Err(no_answer());
+        }
+        let answer = timeout(CALL_TIMEOUT, self.world.exchange(effect)).await;
+        answer.ok().flatten().ok_or_else(no_answer)
+    }
+
+    async fn next_event(&self, shard: usize, next: &mut usize) -> Result<ShardEvent, CallError> {
+        let has_faults = self.world.facts().has_faults;
+        if has_faults && chance(3) {
+            return Err(no_answer());
+        }
+        // A silent connection, until the client has subscribed again.
+        let is_silent = has_faults && chance(30);
+        sleep(up_to(if is_silent { 45_000 } else { 30 })).await;
+        loop {
+            let changed = self.world.changed.notified();
+            let event = self.world.facts().event(shard, next);
+            match event {
+                Some(event) => return Ok(event),
+                None => changed.await,
+            }
+        }
+    }
+}
+
+fn no_answer() -> CallError {
+    CallError::TimedOut {
+        action: "Call",
+        after: CALL_TIMEOUT,
+    }
+}
+
+#[async_trait]
+impl StateStore for Link {
+    async fn list(&self, prefixes: Vec<String>) -> Result<PipeEntries, CallError> {
+        let list = move |facts: &mut Facts| {
+            let mut entries = facts.state.clone();
+            entries.retain(|key, _| prefixes.iter().any(|prefix| key.starts_with(prefix)));
+            entries
+        };
+        self.call(list).await
+    }
+
+    async fn write(
+        &self,
+        conditions: PipeEntries,
+        entries: PipeEntries,
+    ) -> Result<bool, CallError> {
+        let write = move |Facts { state, .. }: &mut Facts| {
+            let mut conditions = conditions.iter();
+            let holds = conditions.all(|(key, it)| state.get(key).unwrap_or(&Value::Null) == it);
+            if holds {
+                state.extend(entries);
+                state.retain(|_, value| !value.is_null());
+            }
+            holds
+        };
+        self.call(write).await
+    }
+}
+
+#[async_trait]
+impl Services for Link {
+    fn now(&self) -> i64 {
+        self.world.now()
+    }
+
+    async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
+        let summary = StreamDescriptionSummary {
+            stream_arn: format!("arn:aws:kinesis:us-east-1:000000000000:stream/{stream}"),
+            ..StreamDescriptionSummary::default()
+        };
+        self.call(|_| summary).await
+    }
+
+    async fn shards(&self, _: &str) -> Result<Vec<Shard>, CallError> {
+        self.call(|facts| facts.listed()).await
+    }
+
+    async fn start_in(&self, _: &StreamStart, _: &str) -> Result<Position, CallError> {
+        Ok(Position::TrimHorizon)
+    }
+
+    fn read(&self, _: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
+        let start = (self.clone(), shard_index(shard), ordinal(&from));
+        let events = unfold(start, |(link, shard, mut next)| async move {
+            let event = link.next_event(shard, &mut next).await;
+            Some((event, (link, shard, next)))
+        });
+        events.boxed()
+    }
+
+    async fn is_caught_up(
+        &self,
+        _: &str,
+        shard: &str,
+        position: &Position,
+    ) -> Result<bool, CallError> {
+        let (shard, next) = (shard_index(shard), ordinal(position));
+        let answer = self.call(move |facts| facts.shards[shard].records.len() <= next);
+        answer.await
+    }
+
+    async fn open(
+        &self,
+        _: &ConfiguredPipe,
+        states: Arc<dyn ShardStates>,
+    ) -> Result<Outputs, DeliveryError> {
+        targets::open(&self.world, states).await
+    }
+}

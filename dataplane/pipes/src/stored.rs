@@ -1,0 +1,236 @@
+//! The entries in which a pipe stores its progress. `docs/formats.md` lists them.
+
+use std::collections::BTreeMap;
+
+use anabranch_consumers::{Lease as ShardPosition, PIPE_POSITIONS};
+use anabranch_wire::Text;
+use anabranch_wire::versioned_json::{Unreadable, decode};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::batch::{Checkpoint, Origin};
+
+/// The checkpoint of a shard before its first record, if the pipe starts at the oldest record.
+pub(crate) const TRIM_HORIZON: &str = "TRIM_HORIZON";
+/// The same for every other start.
+pub(crate) const AT_TIMESTAMP: &str = "AT_TIMESTAMP";
+
+/// How far a shard is processed. A release that knows only `position` sends some records again, and loses none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredPosition {
+    #[serde(flatten)]
+    pub position: ShardPosition,
+    /// One for each lane, or none if no lane is ahead of the position.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lanes: Vec<LaneMarks>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirmed: Option<Confirmed>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LaneMarks {
+    /// The lane has finished its records up to here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub done: Option<Checkpoint>,
+    /// The end of the batch that the target may have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sending: Option<Checkpoint>,
+}
+
+/// The last checkpoint that the target has stored itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Confirmed {
+    pub at: Checkpoint,
+    /// A checksum of the target's address.
+    pub target: u32,
+}
+
+impl StoredPosition {
+    pub(crate) fn decode(key: &str, stored: &Value) -> Result<Self, Unreadable> {
+        let entry: Self = decode(key, stored)?;
+        let checkpoint = entry.position.checkpoint.as_str();
+        let is_word = [TRIM_HORIZON, AT_TIMESTAMP, ShardPosition::SHARD_END].contains(&checkpoint);
+        if !is_word && entry.sequence_number().is_none() {
+            let detail = format!("{checkpoint:?} is not a sequence number");
+            return Err(Unreadable::content(key, &detail));
+        }
+        match entry.position.shard() {
+            Some((Some(_), _)) => Ok(entry),
+            _ => Err(Unreadable::content(key, &"it names no stream and shard")),
+        }
+    }
+
+    pub(crate) fn sequence_number(&self) -> Option<Text> {
+        let checkpoint: Checkpoint = self.position.checkpoint.parse().ok()?;
+        (checkpoint.within.is_none()).then_some(checkpoint.sequence_number)
+    }
+
+    pub(crate) fn is_ended(&self) -> bool {
+        self.position.checkpoint == ShardPosition::SHARD_END
+    }
+
+    /// Whether the two differ at most in who wrote them.
+    pub(crate) fn has_same_progress(&self, other: &Self) -> bool {
+        self.position.checkpoint == other.position.checkpoint
+            && self.lanes == other.lanes
+            && self.confirmed == other.confirmed
+    }
+}
+
+/// Which records are in the files that are being written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Plan {
+    /// Part of the name of each file.
+    pub name: String,
+    /// The last record of each shard.
+    pub ends: BTreeMap<String, Checkpoint>,
+    /// How the paths follow from the records. `None` in the plans of release 743f1a3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paths: Option<u32>,
+}
+
+impl Plan {
+    pub(crate) const PATHS: u32 = 2;
+
+    /// The origin of its files for the next worker.
+    pub(crate) fn origin(&self) -> Origin {
+        match self.paths {
+            Some(_) => Origin::Resumed,
+            None => Origin::ResumedFromOldPaths,
+        }
+    }
+}
+
+/// A request to deliver the dead letters of a pipe again, and then its result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReplayOrder {
+    /// Milliseconds since 1970. The dead letters from `from` to before `until` are replayed.
+    pub from: i64,
+    pub until: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<ReplayResult>,
+}
+
+/// What a pipe has done with its dead letters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplayResult {
+    /// Records that the target has taken.
+    pub delivered: u64,
+    /// Records that are dead letters again.
+    pub rejected: u64,
+    /// Failure records that lack their records.
+    pub incomplete: u64,
+    /// Why the replay ended early.
+    pub error: Option<String>,
+}
+
+/// Creates the positions that a worker stores for the shards of one stream.
+#[derive(Clone, Debug)]
+pub(crate) struct PositionBuilder {
+    pub pipe: String,
+    pub worker: String,
+    /// `account:stream:creation time in seconds`, which names no later stream.
+    pub stream: String,
+}
+
+impl PositionBuilder {
+    /// The lease key of a shard.
+    pub(crate) fn key(&self, shard: &str) -> String {
+        format!("{}:{shard}", self.stream)
+    }
+
+    pub(crate) fn entry_name(&self, shard: &str) -> String {
+        format!("{PIPE_POSITIONS}{}/{}", self.pipe, self.key(shard))
+    }
+
+    pub(crate) fn position(&self, shard: &str, checkpoint: &str) -> ShardPosition {
+        ShardPosition {
+            application: self.pipe.clone(),
+            key: self.key(shard),
+            owner: Some(self.worker.clone()),
+            checkpoint: checkpoint.to_owned(),
+            renewal: checkpoint.to_owned(),
+            is_fan_out: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_wire::pipe_state::{PipeLease, StoredPipeHealth};
+    use serde::de::DeserializeOwned;
+    use serde_json::json;
+
+    use super::*;
+    use crate::targets::ShardWindow;
+
+    /// These values are on disks: they never change.
+    const LEASE: &str =
+        r#"{"epoch":3,"from":"Latest","generation":1,"owner":"w","start":"2026-01-31T12:00:00Z"}"#;
+    const POSITION: &str = r#"{"application":"p","checkpoint":"4959","is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","owner":"w","renewal":"4959"}"#;
+    const POSITION_WITH_MARKS: &str = r#"{"application":"p","checkpoint":"4959","confirmed":{"at":"4960.2.0","target":7},"is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","lanes":[{"done":"4960.2.0","sending":"4961"},{}],"owner":"w","renewal":"4959"}"#;
+    const PLAN: &str =
+        r#"{"ends":{"shardId-000000000001":"4959"},"name":"20260131T120000Z-0000abcd"}"#;
+    const PLAN_WITH_PATHS: &str = r#"{"ends":{"shardId-000000000001":"4959.2.0"},"name":"20260131T120000Z-0000abcd","paths":2}"#;
+    const WINDOW: &str = r#"{"position":"4959","start":1766000000000,"state":{"sum":3}}"#;
+    const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
+    const REPLAY: &str = r#"{"from":0,"result":{"delivered":3,"error":null,"incomplete":0,"rejected":1},"until":1766000000000}"#;
+
+    fn parsed(text: &str) -> Value {
+        serde_json::from_str(text).expect("JSON")
+    }
+
+    fn assert_versioned<T: DeserializeOwned + Serialize>(golden: &str) {
+        let mut stored = parsed(golden);
+        let read: T = decode("entry", &stored).expect("version 1");
+        assert_eq!(json!(read).to_string(), golden);
+        stored["added"] = json!([1]);
+        stored["version"] = json!(1);
+        assert!(decode::<T>("entry", &stored).is_ok(), "{stored}");
+        stored["version"] = json!(2);
+        let newer = Unreadable::Version {
+            name: "entry".to_owned(),
+            found: "2".to_owned(),
+        };
+        assert_eq!(decode::<T>("entry", &stored).err(), Some(newer));
+        for other in [json!({}), json!([]), json!("text")] {
+            assert!(decode::<T>("entry", &other).is_err(), "{other}");
+        }
+    }
+
+    #[test]
+    fn entries_have_golden_bytes_and_a_version() {
+        assert_versioned::<PipeLease>(LEASE);
+        assert_versioned::<StoredPosition>(POSITION);
+        assert_versioned::<StoredPosition>(POSITION_WITH_MARKS);
+        assert_versioned::<Plan>(PLAN);
+        assert_versioned::<Plan>(PLAN_WITH_PATHS);
+        assert_versioned::<ShardWindow>(WINDOW);
+        assert_versioned::<StoredPipeHealth>(HEALTH);
+        assert_versioned::<ReplayOrder>(REPLAY);
+        let builder = PositionBuilder {
+            pipe: "p".to_owned(),
+            worker: "w".to_owned(),
+            stream: "000000000000:orders:1766000000".to_owned(),
+        };
+        let position = builder.position("shardId-000000000001", "4959");
+        assert_eq!(json!(position), parsed(POSITION));
+        // As the server and earlier releases read it.
+        assert_eq!(decode("entry", &parsed(POSITION_WITH_MARKS)), Ok(position));
+    }
+
+    #[test]
+    fn a_position_of_an_unknown_form_is_rejected() {
+        let unknown = |golden: &str| parsed(&golden.replace("4959", "49:1"));
+        let expected = Unreadable::content("entry", &"\"49:1\" is not a sequence number");
+        assert!(StoredPosition::decode("entry", &parsed(POSITION)).is_ok());
+        for error in [
+            StoredPosition::decode("entry", &unknown(POSITION)).err(),
+            decode::<Plan>("entry", &unknown(PLAN)).err(),
+            decode::<ShardWindow>("entry", &unknown(WINDOW)).err(),
+        ] {
+            assert_eq!(error.as_ref(), Some(&expected));
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::command::{ClientArgs, Failure, Outcome, parse_duration};
-use anabranch_pipes::FunctionHost;
+use anabranch_pipes::{FunctionHost, FunctionSettings, Runtimes};
 use anabranch_process::{logging, stop_signal};
 use clap::Args;
 use tokio::time::sleep;
@@ -81,7 +81,25 @@ pub(super) struct FunctionArgs {
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     timeout: Duration,
 
-    /// Address of the Runtime API
+    /// AWS account ID of the function
+    #[arg(
+        long,
+        value_name = "12 DIGITS",
+        env = "ANABRANCH_ACCOUNT_ID",
+        default_value = "000000000000"
+    )]
+    account_id: String,
+
+    /// AWS region of the function
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "ANABRANCH_REGION",
+        default_value = "us-east-1"
+    )]
+    region: String,
+
+    /// Address of the Runtime API and the Extensions API
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9001", value_parser = parse_listen)]
     runtime_api: SocketAddr,
 
@@ -98,7 +116,13 @@ pub(super) fn run_function(args: &FunctionArgs) -> Result<Outcome, Failure> {
     standalone::block_on(threads, async {
         logging::install(&args.process.log())?;
         let (runtime, invoke) = (bind(args.runtime_api).await?, bind(args.listen).await?);
-        let host = FunctionHost::new(&args.name, args.timeout);
+        let host = FunctionHost::new(FunctionSettings {
+            name: args.name.clone(),
+            timeout: args.timeout,
+            runtimes: Runtimes::One,
+            account_id: args.account_id.clone(),
+            region: args.region.clone(),
+        });
         info!(runtime_api = %args.runtime_api, listen = %args.listen, "ready");
         let stopping = async {
             stop_signal().await?;

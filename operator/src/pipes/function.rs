@@ -17,6 +17,8 @@ const INVOKE_PORT: u16 = 9002;
 pub(super) const SIDECAR: &str = "runtime-api";
 /// The function's container.
 pub(super) const FUNCTION: &str = "function";
+/// The chart's `ConfigMap` with `AWS_DEFAULT_REGION`.
+const DEFAULTS: &str = "anabranch-function-defaults";
 /// How long a pod may take to stop after the call that it is processing.
 const STOP_SECONDS: u64 = 10;
 
@@ -93,7 +95,12 @@ fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -
         // With this policy, an init container keeps running beside the others.
         "restartPolicy": "Always",
         "args": args,
-        "env": [{ "name": "ANABRANCH_LOG_FORMAT", "value": settings.log_format.to_string() }],
+        // Not flags: the namespace can have an older image, which would reject them.
+        "env": [
+            { "name": "ANABRANCH_LOG_FORMAT", "value": settings.log_format.to_string() },
+            { "name": "ANABRANCH_ACCOUNT_ID", "value": settings.account_id },
+            { "name": "ANABRANCH_REGION", "value": settings.region },
+        ],
         "ports": [{ "name": "invoke", "containerPort": INVOKE_PORT, "protocol": "TCP" }],
         // The function starts after this, so that it finds the Runtime API.
         "startupProbe": { "httpGet": probe("/healthz"), "periodSeconds": 1, "failureThreshold": 60 },
@@ -117,19 +124,25 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
             container[field] = json!(words);
         }
     }
-    if !function.env_from.is_empty() {
-        container["envFrom"] = json!(function.env_from);
-    }
     let memory = json!({ "resource": "limits.memory", "divisor": "1Mi" });
     let mut env = vec![
         json!({ "name": "AWS_REGION", "value": settings.region }),
         json!({ "name": "AWS_LAMBDA_FUNCTION_NAME", "value": pipe }),
+        json!({ "name": "AWS_LAMBDA_INITIALIZATION_TYPE", "value": "on-demand" }),
         json!({ "name": "AWS_LAMBDA_FUNCTION_VERSION", "value": "$LATEST" }),
         // The runtime clients for Rust and Node.js do not start without these.
         json!({ "name": "AWS_LAMBDA_FUNCTION_MEMORY_SIZE", "valueFrom": { "resourceFieldRef": memory } }),
         json!({ "name": "AWS_LAMBDA_LOG_GROUP_NAME", "value": format!("/aws/lambda/{pipe}") }),
         json!({ "name": "AWS_LAMBDA_LOG_STREAM_NAME", "value": "$LATEST" }),
     ];
+    if function.env_from.is_empty() {
+        env.push(json!({ "name": "AWS_DEFAULT_REGION", "value": settings.region }));
+    } else {
+        // `env` would hide a region in one of these objects. Of several objects, the last one wins.
+        let defaults = json!({ "configMapRef": { "name": DEFAULTS, "optional": true } });
+        let own = function.env_from.iter().map(|source| json!(source));
+        container["envFrom"] = std::iter::once(defaults).chain(own).collect();
+    }
     if let Some(port) = function.port {
         container["ports"] = json!([{ "name": "invoke", "containerPort": port }]);
         container["readinessProbe"] = json!({ "tcpSocket": { "port": port }, "periodSeconds": 1 });
@@ -145,6 +158,13 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
         let drain = json!({ "path": "/drain", "port": INVOKE_PORT });
         container["lifecycle"] = json!({ "preStop": { "httpGet": drain } });
     }
+    // Server-side apply rejects a name that is there twice.
+    env.retain(|default| {
+        !function
+            .env
+            .iter()
+            .any(|own| own["name"] == default["name"])
+    });
     env.extend(function.env.iter().cloned());
     container["env"] = Value::from(env);
     container
@@ -275,8 +295,37 @@ mod tests {
             container["volumeMounts"][1]["name"],
             pod["volumes"][1]["name"]
         );
-        assert_eq!(container["envFrom"], function["envFrom"]);
+        let defaults = json!({ "configMapRef": { "name": DEFAULTS, "optional": true } });
+        assert_eq!(
+            container["envFrom"],
+            json!([defaults, function["envFrom"][0]])
+        );
         assert_eq!(container["resources"]["limits"]["nvidia.com/gpu"], "1");
+    }
+
+    #[test]
+    fn a_function_has_the_region_of_the_installation_unless_it_sets_one() {
+        for (more, expected) in [
+            (json!({}), vec!["eu-central-1"]),
+            (
+                json!({ "env": [{ "name": "AWS_DEFAULT_REGION", "value": "own" }] }),
+                vec!["own"],
+            ),
+            (
+                json!({ "envFrom": [{ "secretRef": { "name": "aws" } }] }),
+                vec![],
+            ),
+        ] {
+            let pod = deployment_of(&more, None)
+                .spec
+                .template
+                .spec
+                .expect("a pod");
+            let env = pod.containers[0].env.iter().flatten();
+            let regions = env.filter(|it| it.name == "AWS_DEFAULT_REGION");
+            let regions: Vec<_> = regions.filter_map(|it| it.value.as_deref()).collect();
+            assert_eq!(regions, expected, "{more}");
+        }
     }
 
     #[test]

@@ -6,8 +6,12 @@ use base64_simd::STANDARD;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::batch::Batch;
-use crate::retry::Refused;
+use crate::batch::{Batch, Source, UserRecord};
+
+/// The bytes of the records in an event. The rest of its 6 MiB is for the fields around them.
+pub(crate) const EVENT_BYTES_MAX: usize = (6 << 20) - 1024;
+/// The most bytes of a record in an event, without its data and its partition key.
+const RECORD_BYTES: usize = 800;
 
 #[derive(Serialize)]
 struct Event<'a> {
@@ -67,6 +71,30 @@ struct KinesisRecord<'a> {
     approximate_arrival_timestamp: f64,
 }
 
+/// The bytes of a record's data and partition key as JSON texts.
+pub(crate) fn encoded_bytes(record: &UserRecord) -> usize {
+    let key = record.partition_key.as_deref().unwrap_or_default().bytes();
+    let escaped = key.map(|byte| match byte {
+        ..0x20 => 6,
+        b'"' | b'\\' => 2,
+        _ => 1,
+    });
+    STANDARD.encoded_length(record.data.len()) + escaped.sum::<usize>()
+}
+
+/// The most bytes that a record adds to an event.
+pub(crate) fn kinesis_record_bytes(record: &UserRecord) -> usize {
+    RECORD_BYTES + encoded_bytes(record)
+}
+
+/// The ARN of a pipe's function, with the partition, region and account of its stream.
+pub(crate) fn function_arn(source: &Source) -> String {
+    let part = |index| source.stream_arn.split(':').nth(index).unwrap_or_default();
+    let (partition, region, account) = (part(1), part(3), part(4));
+    let name = &source.pipe;
+    format!("arn:{partition}:lambda:{region}:{account}:function:{name}")
+}
+
 /// The event of a batch as JSON.
 pub(crate) fn kinesis_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -> Vec<u8> {
     let role = format!("arn:aws:iam::{}:role/{}", account(batch), batch.source.pipe);
@@ -82,7 +110,7 @@ pub(crate) fn kinesis_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -
         },
         event_source: "aws:kinesis",
         event_version: "1.0",
-        event_id: format!("{}:{}", batch.shard, record.sequence_number),
+        event_id: format!("{}:{}", record.shard, record.sequence_number),
         event_name: "aws:kinesis:record",
         invoke_identity_arn: &role,
         aws_region: &batch.source.region,
@@ -109,12 +137,20 @@ fn seconds(millis: i64) -> f64 {
     millis as f64 / 1000.0
 }
 
+/// Which records a function has not processed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ItemFailures {
+    /// The one at this offset, and those after it.
+    From(usize),
+    All,
+}
+
 /// The records that a function has not processed, by its response: `{"batchItemFailures": [{"itemIdentifier": NUMBER}]}`.
 /// `None` if it has processed all. The pipe continues at the lowest number, as AWS Lambda does.
 ///
 /// Source: <https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html>
-pub(crate) fn refused_records(batch: &Batch<'_>, response: &[u8]) -> Option<Refused> {
-    let response: Value = serde_json::from_slice(response).unwrap_or_default();
+pub(crate) fn item_failures(batch: &Batch<'_>, body: &[u8]) -> Option<ItemFailures> {
+    let response: Value = serde_json::from_slice(body).unwrap_or_default();
     let failures = response.get("batchItemFailures")?.as_array()?;
     let offset = |failure: &Value| {
         let number = failure.get("itemIdentifier")?.as_str()?;
@@ -123,20 +159,18 @@ pub(crate) fn refused_records(batch: &Batch<'_>, response: &[u8]) -> Option<Refu
     };
     let offsets: Option<Vec<usize>> = failures.iter().map(offset).collect();
     match offsets {
-        Some(offsets) => offsets.into_iter().min().map(Refused::From),
+        Some(offsets) => offsets.into_iter().min().map(ItemFailures::From),
         // An unknown number means that the whole batch failed.
-        None => Some(Refused::Some),
+        None => Some(ItemFailures::All),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use anabranch_wire::shapes::Record;
     use anabranch_wire::{Blob, Text, Timestamp};
     use serde_json::json;
 
     use super::*;
-    use crate::batch::Source;
 
     fn source() -> Source {
         Source {
@@ -146,13 +180,14 @@ mod tests {
         }
     }
 
-    fn records() -> Vec<Record> {
-        let record = |number: &str| Record {
+    fn records() -> Vec<UserRecord> {
+        let record = |number: &str| UserRecord {
+            shard: Text::from("shardId-000000000006"),
             sequence_number: Text::from(number),
             approximate_arrival_timestamp: Some(Timestamp(1_545_084_650_987)),
             data: Blob::from(&b"Hello, this is a test."[..]),
             partition_key: Some(Text::from("1")),
-            encryption_type: None,
+            ..UserRecord::default()
         };
         vec![record("11"), record("12"), record("13")]
     }
@@ -161,13 +196,7 @@ mod tests {
     #[test]
     fn the_event_is_that_of_aws() {
         let (source, records) = (source(), records());
-        let batch = Batch {
-            source: &source,
-            shard: "shardId-000000000006",
-            shard_key: "",
-            records: &records[..1],
-            numbers: &[],
-        };
+        let batch = Batch::of(&source, &records[..1]);
         let event: Value = serde_json::from_slice(&kinesis_event(&batch, None)).expect("JSON");
         assert_eq!(
             event,
@@ -188,13 +217,7 @@ mod tests {
     #[test]
     fn a_response_names_the_records_that_failed() {
         let (source, records) = (source(), records());
-        let batch = Batch {
-            source: &source,
-            shard: "shardId-000000000006",
-            shard_key: "",
-            records: &records,
-            numbers: &[],
-        };
+        let batch = Batch::of(&source, &records);
         let failures = |failures: Value| {
             json!({ "batchItemFailures": failures })
                 .to_string()
@@ -209,24 +232,52 @@ mod tests {
             (failures(json!(null)), None),
             (
                 failures(json!([{ "itemIdentifier": "12" }])),
-                Some(Refused::From(1)),
+                Some(ItemFailures::From(1)),
             ),
             (
                 failures(json!([{ "itemIdentifier": "13" }, { "itemIdentifier": "12" }])),
-                Some(Refused::From(1)),
+                Some(ItemFailures::From(1)),
             ),
             (
                 failures(json!([{ "itemIdentifier": "" }])),
-                Some(Refused::Some),
+                Some(ItemFailures::All),
             ),
             (
                 failures(json!([{ "itemIdentifier": null }])),
-                Some(Refused::Some),
+                Some(ItemFailures::All),
             ),
-            (failures(json!([{ "wrong": "12" }])), Some(Refused::Some)),
+            (
+                failures(json!([{ "wrong": "12" }])),
+                Some(ItemFailures::All),
+            ),
         ] {
-            let refused = refused_records(&batch, &response);
-            assert_eq!(refused, expected, "{}", String::from_utf8_lossy(&response));
+            let failed = item_failures(&batch, &response);
+            assert_eq!(failed, expected, "{}", String::from_utf8_lossy(&response));
+        }
+    }
+
+    #[test]
+    fn no_record_adds_more_to_an_event_than_is_counted() {
+        let region = "r".repeat(32);
+        let stream = "s".repeat(128);
+        let source = Source {
+            pipe: "p".repeat(52),
+            stream_arn: format!("arn:aws-us-gov:kinesis:{region}:123456789012:stream/{stream}"),
+            region,
+        };
+        for (key, bytes) in [("k", 0), ("\u{1}", 1), ("\"", 700), ("é", 1 << 20)] {
+            let record = UserRecord {
+                sequence_number: Text::from("9".repeat(60)),
+                partition_key: Some(Text::from(key.repeat(256))),
+                data: Blob::from(vec![0; bytes]),
+                ..records().remove(0)
+            };
+            let counted = kinesis_record_bytes(&record);
+            let event = kinesis_event(&Batch::of(&source, &[record]), None).len();
+            assert!(
+                (event..event + 100).contains(&counted),
+                "{event}, {counted}"
+            );
         }
     }
 }

@@ -1,27 +1,67 @@
 //! Calls a function with the events of AWS Lambda.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use anabranch_crds::desired_pipe::DesiredPipe;
 use anabranch_crds::pipe;
+use async_trait::async_trait;
+use bytes::Bytes;
+use reqwest::{RequestBuilder, StatusCode};
 use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
 
-use super::{DeliveryError, shorten};
-use crate::batch::Batch;
+use super::{Capabilities, DeliveryError, Rejection, Target, Unit, describe, shorten};
+use crate::batch::{Batch, Source, UserRecord};
 use crate::environment::Environment;
-use crate::function::{error_text, kinesis_event, refused_records};
+use crate::function::{
+    EVENT_BYTES_MAX, FUNCTION_ERROR, INSTANCE, ItemFailures, PATIENCE, Pods, error_text,
+    function_arn, item_failures, kinesis_event, kinesis_record_bytes,
+};
 
 /// How long a call may wait until the function is free.
 const QUEUE_TIMEOUT: Duration = Duration::from_mins(15);
+/// What a sidecar may need beyond the call itself: for a runtime that starts, and for the transfer.
+const SIDECAR_TIME: Duration = Duration::from_secs(30);
+/// A sidecar lets no larger response pass. This limits a function with a `port` too.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct FunctionTarget {
     environment: Arc<Environment>,
     pipe: String,
     /// Whether the function is called with the Invoke API, and not with a plain request.
     has_runtime: bool,
     timeout: Duration,
+    /// What is known of the pods, and how many permits `turns` has in all.
+    pods: Mutex<(Pods, usize)>,
+    /// One permit for each call at the same time.
+    turns: Semaphore,
+}
+
+struct Response {
+    status: StatusCode,
+    has_failed: bool,
+    pod: Option<String>,
+    body: Bytes,
+}
+
+/// Counts a call as [`Pods::taken`] until it ends or is abandoned.
+struct Taken<'a>(&'a FunctionTarget);
+
+impl<'a> Taken<'a> {
+    fn new(target: &'a FunctionTarget) -> Self {
+        target.update(|pods| pods.taken += 1);
+        Self(target)
+    }
+}
+
+impl Drop for Taken<'_> {
+    fn drop(&mut self) {
+        self.0.update(|pods| pods.taken -= 1);
+    }
 }
 
 impl FunctionTarget {
@@ -30,61 +70,216 @@ impl FunctionTarget {
         function: &pipe::FunctionTarget,
         environment: &Arc<Environment>,
     ) -> Self {
+        let timeout = function.call_timeout();
+        let pods = Pods::new(timeout, Instant::now());
+        let turns = pods.calls_max().unwrap_or(Semaphore::MAX_PERMITS);
         Self {
             environment: Arc::clone(environment),
             pipe: pipe.name.clone(),
             has_runtime: function.port.is_none(),
-            timeout: function.call_timeout(),
+            timeout,
+            pods: Mutex::new((pods, turns)),
+            turns: Semaphore::new(turns),
         }
     }
 
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let response = self.call(kinesis_event(batch, None)).await?;
-        match refused_records(batch, &response) {
-            None => Ok(()),
-            Some(refused) => Err(DeliveryError::Refused {
-                refused,
-                message: format!("the function returned {}", shorten(&response)),
-            }),
-        }
+    /// The longest time of [`Self::call`].
+    pub(super) fn call_time_max(&self) -> Duration {
+        2 * QUEUE_TIMEOUT + self.timeout + SIDECAR_TIME
     }
 
-    pub(super) async fn call(&self, event: Vec<u8>) -> Result<bytes::Bytes, DeliveryError> {
+    /// Returns the response of the function.
+    pub(super) async fn call(
+        &self,
+        source: &Source,
+        event: Vec<u8>,
+    ) -> Result<Bytes, DeliveryError> {
         let base = (self.environment.function_url)(&self.pipe);
-        let (path, timeout) = if self.has_runtime {
-            let path = format!("/2015-03-31/functions/{}/invocations", self.pipe);
-            (path, self.timeout + QUEUE_TIMEOUT)
+        let response = if self.has_runtime {
+            let arn = function_arn(source);
+            let url = format!("{base}/2015-03-31/functions/{arn}/invocations");
+            self.invoke(&url, event.into()).await?
         } else {
-            ("/".to_owned(), self.timeout)
+            self.post(&format!("{base}/"), event.into()).await?
         };
-        let request = self.environment.http.post(format!("{base}{path}"));
-        let request = request.header("content-type", "application/json");
-        let response = request.body(event).timeout(timeout).send().await;
-        let response = match response {
-            Ok(response) => response,
-            Err(error) if error.is_timeout() && !self.has_runtime => {
-                let seconds = self.timeout.as_secs_f64();
-                let message = format!("Task timed out after {seconds:.2} seconds");
-                return Err(DeliveryError::refused(message));
-            }
-            Err(error) => return Err(DeliveryError::Unavailable(super::describe(&error))),
-        };
-        let status = response.status();
-        let has_failed = response
-            .headers()
-            .contains_key(crate::function::FUNCTION_ERROR);
-        let body = response.bytes().await;
-        let body = body.map_err(|error| DeliveryError::Unavailable(super::describe(&error)))?;
-        let is_absent = matches!(status.as_u16(), 429 | 502 | 503 | 504);
-        if is_absent {
+        let Response { status, body, .. } = response;
+        let message = || {
             let response: Value = serde_json::from_slice(&body).unwrap_or_default();
             let message = response["Message"].as_str();
-            let message = message.map_or_else(|| shorten(&body), str::to_owned);
-            return Err(DeliveryError::Unavailable(message));
+            message.map_or_else(|| format!("{status}: {}", shorten(&body)), str::to_owned)
+        };
+        match status.as_u16() {
+            200..300 if !response.has_failed => Ok(body),
+            200..300 => Err(DeliveryError::rejected(error_text(&body))),
+            413 => Err(DeliveryError::Record(Rejection::TooLarge(message()))),
+            // These say nothing about the records. A sidecar reports the errors of its function with 200.
+            300..=399 | 401 | 403..=405 | 407 | 408 | 429 | 502..=504 => {
+                Err(DeliveryError::Target(message()))
+            }
+            _ if self.has_runtime => Err(DeliveryError::Target(message())),
+            _ => Err(DeliveryError::rejected(error_text(&body))),
         }
-        if has_failed || !status.is_success() {
-            return Err(DeliveryError::refused(error_text(&body)));
+    }
+
+    /// Sends the event to one pod after the other, until one is free.
+    async fn invoke(&self, url: &str, event: Bytes) -> Result<Response, DeliveryError> {
+        let busy = || DeliveryError::Target("all pods of the function are busy".to_owned());
+        let until = Instant::now() + QUEUE_TIMEOUT;
+        let turn = timeout(QUEUE_TIMEOUT, self.turns.acquire()).await;
+        let turn = turn.ok().and_then(Result::ok).ok_or_else(busy)?;
+        loop {
+            let sent = Instant::now();
+            let (patience, is_limited) = {
+                let (pods, _) = &*self.lock();
+                (pods.patience(event.len(), sent), pods.has_sidecars())
+            };
+            // Without a sidecar, the call waits behind the others.
+            let queue = if is_limited { patience } else { QUEUE_TIMEOUT };
+            let request = self.request(url, &event, queue + self.timeout + SIDECAR_TIME);
+            let request = request.header(PATIENCE, patience.as_millis().to_string());
+            let mut receiving = pin!(receive(request));
+            let taken_after = Pods::taken_after(patience, event.len());
+            let response = if let Ok(response) = timeout(taken_after, &mut receiving).await {
+                response
+            } else {
+                let _taken = Taken::new(self);
+                receiving.await
+            };
+            let response = response.map_err(|it| unreachable(&it))?;
+            let is_busy = response.status == StatusCode::TOO_MANY_REQUESTS;
+            self.count(&response);
+            if !is_busy || response.pod.is_none() {
+                let (pods, turns) = &mut *self.lock();
+                if pods.calls_max().is_some_and(|wanted| wanted < *turns) {
+                    *turns -= 1;
+                    turn.forget();
+                }
+                return Ok(response);
+            }
+            // A pod whose queue is full does not wait.
+            sleep(patience.saturating_sub(sent.elapsed())).await;
+            self.lock().0.moved(event.len(), Instant::now());
+            if Instant::now() > until {
+                return Err(busy());
+            }
         }
-        Ok(body)
+    }
+
+    fn count(&self, response: &Response) {
+        // An error without a pod may be that of a proxy.
+        if response.pod.is_none() && !response.status.is_success() {
+            return;
+        }
+        self.update(|pods| pods.responded(response.pod.as_deref(), Instant::now()));
+    }
+
+    /// Adapts the number of calls at the same time to what is known of the pods.
+    fn update(&self, change: impl FnOnce(&mut Pods)) {
+        let (pods, turns) = &mut *self.lock();
+        change(pods);
+        let wanted = pods.calls_max().unwrap_or(Semaphore::MAX_PERMITS);
+        if wanted > *turns {
+            self.turns.add_permits(wanted - *turns);
+            *turns = wanted;
+        } else {
+            *turns -= self.turns.forget_permits(*turns - wanted);
+        }
+    }
+
+    /// Calls a function with a `port`. It cannot say that it is busy, so new connections spread its calls.
+    async fn post(&self, url: &str, event: Bytes) -> Result<Response, DeliveryError> {
+        let mut request = self.request(url, &event, self.timeout);
+        {
+            let ((pods, _), now) = (&mut *self.lock(), Instant::now());
+            if pods.patience(0, now).is_zero() {
+                pods.moved(0, now);
+                request = request.header("connection", "close");
+            }
+        }
+        receive(request).await.map_err(|error| {
+            if error.is_timeout() && !error.is_connect() {
+                let seconds = self.timeout.as_secs_f64();
+                DeliveryError::rejected(format!("Task timed out after {seconds:.2} seconds"))
+            } else {
+                unreachable(&error)
+            }
+        })
+    }
+
+    fn request(&self, url: &str, event: &Bytes, timeout: Duration) -> RequestBuilder {
+        let request = self.environment.http.post(url);
+        let request = request.header("content-type", "application/json");
+        request.body(event.clone()).timeout(timeout)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (Pods, usize)> {
+        self.pods.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+async fn receive(request: RequestBuilder) -> reqwest::Result<Response> {
+    let mut response = request.send().await?;
+    let mut body = Vec::new();
+    while body.len() <= RESPONSE_BYTES_MAX
+        && let Some(chunk) = response.chunk().await?
+    {
+        body.extend_from_slice(&chunk);
+    }
+    let is_too_large = body.len() > RESPONSE_BYTES_MAX;
+    if is_too_large {
+        body = format!("the response has more than {RESPONSE_BYTES_MAX} bytes").into_bytes();
+    }
+    let pod = response.headers().get(INSTANCE);
+    Ok(Response {
+        status: response.status(),
+        has_failed: is_too_large || response.headers().contains_key(FUNCTION_ERROR),
+        pod: pod.and_then(|it| it.to_str().ok()).map(str::to_owned),
+        body: body.into(),
+    })
+}
+
+/// What `batchItemFailures` in the response says.
+pub(super) fn rejected_records(batch: &Batch<'_>, response: &[u8]) -> Option<Rejection> {
+    let failures = item_failures(batch, response)?;
+    let reason = format!("the function returned {}", shorten(response));
+    Some(match failures {
+        ItemFailures::From(offset) => Rejection::From(offset, reason),
+        ItemFailures::All => Rejection::Unknown(reason),
+    })
+}
+
+fn unreachable(error: &reqwest::Error) -> DeliveryError {
+    DeliveryError::Target(describe(error))
+}
+
+#[async_trait]
+impl Target for FunctionTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            unit: Unit::Record,
+            bytes_max: EVENT_BYTES_MAX,
+            timeout: self.call_time_max(),
+            ..Capabilities::DEFAULT
+        }
+    }
+
+    fn size(&self, record: &UserRecord) -> usize {
+        kinesis_record_bytes(record)
+    }
+
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let response = self.call(batch.source, kinesis_event(batch, None)).await?;
+        let rejection = rejected_records(batch, &response);
+        rejection.map_or(Ok(()), |it| Err(DeliveryError::Record(it)))
+    }
+
+    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        let event = kinesis_event(batch, None);
+        let event = String::from_utf8_lossy(&event);
+        Ok(format!("call the function with {event}"))
+    }
+}
+
+#[cfg(test)]
+#[path = "function_test.rs"]
+mod tests;

@@ -4,27 +4,23 @@
 
 use std::collections::HashMap;
 
-use anabranch_wire::Aggregate;
-use anabranch_wire::shapes::Record;
 use anabranch_wire::{Blob, Timestamp};
+use async_trait::async_trait;
 use base64_simd::STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::function::FunctionTarget;
-use super::{DeliveryError, shorten};
-use crate::batch::{Batch, unpack};
-use crate::engine::lane::Done;
-use crate::engine::record_queue::RecordSender;
-use crate::retry::Refused;
+use super::{Capabilities, DeliveryError, Transform, Transformed, shorten};
+use crate::batch::{Batch, UserRecord};
+use crate::function::encoded_bytes;
 
-/// Takes records, and hands what the function returns to the next lane.
+/// The bytes of a record in an event, without its data and its partition key.
+const RECORD_BYTES: usize = 400;
+
 #[derive(Debug)]
 pub(crate) struct TransformTarget {
-    pub(crate) function: FunctionTarget,
-    pub(crate) next: RecordSender,
-    /// For records that the function drops.
-    pub(crate) done: Done,
+    function: FunctionTarget,
 }
 
 #[derive(Deserialize)]
@@ -32,132 +28,150 @@ struct Response {
     records: Vec<ResponseRecord>,
 }
 
+/// Any value is taken, so that a wrong one costs only its own record.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ResponseRecord {
-    record_id: String,
-    result: Outcome,
     #[serde(default)]
-    data: String,
-}
-
-#[derive(Deserialize)]
-enum Outcome {
-    Ok,
-    Dropped,
-    ProcessingFailed,
+    record_id: Value,
+    #[serde(default)]
+    result: Value,
+    #[serde(default)]
+    data: Value,
 }
 
 impl TransformTarget {
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+    pub(crate) fn new(function: FunctionTarget) -> Self {
+        Self { function }
+    }
+}
+
+#[async_trait]
+impl Transform for TransformTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            records_max: 500,
+            // The records may grow by half before the response exceeds its 6 MiB.
+            bytes_max: 4 << 20,
+            timeout: self.function.call_time_max(),
+            ..Capabilities::DEFAULT
+        }
+    }
+
+    fn size(&self, record: &UserRecord) -> usize {
+        RECORD_BYTES + encoded_bytes(record)
+    }
+
+    async fn transform(&self, batch: &Batch<'_>) -> Result<Vec<Transformed>, DeliveryError> {
         let event = transformation_event(batch).to_string();
-        let response = self.function.call(event.into_bytes()).await?;
-        let mut results = parse(&response)?;
-        let records = batch.numbers.iter().zip(batch.records);
-        for (offset, (number, record)) in records.enumerate() {
-            // Those before it have been handed over, so their order stays.
-            let refuse = |message: &str| DeliveryError::Refused {
-                refused: Refused::From(offset),
-                message: message.to_owned(),
-            };
-            match change(record, &mut results).map_err(refuse)? {
-                Some(data) => {
-                    let record = Record {
-                        data,
-                        ..record.clone()
-                    };
-                    self.next.send(*number, record).await;
-                }
-                None => drop(self.done.send(Ok(vec![*number]))),
-            }
-        }
-        Ok(())
+        let response = self.function.call(batch.source, event.into_bytes()).await?;
+        results(batch.records, &response)
     }
 }
 
-/// The changed data of a record. `None` if the function has dropped it.
-fn change(
-    record: &Record,
-    results: &mut HashMap<String, ResponseRecord>,
-) -> Result<Option<Blob>, &'static str> {
-    let mut take = |part: usize| {
-        let result = results.remove(&record_id(record, part));
-        let result = result.ok_or("the function did not return this recordId")?;
-        match result.result {
-            Outcome::Ok => match STANDARD.decode_to_vec(result.data) {
-                Ok(data) => Ok(Some(Blob::from(data))),
-                Err(_) => Err("the function returned data that is not Base64"),
-            },
-            Outcome::Dropped => Ok(None),
-            Outcome::ProcessingFailed => Err("the function returned ProcessingFailed"),
-        }
-    };
-    let Some(packed) = Aggregate::parse(&record.data) else {
-        return take(0);
-    };
-    let (mut parts, mut failure) = (0.., None);
-    let changed = packed.filter_map(|_| {
-        let data = take(parts.next()?);
-        data.unwrap_or_else(|error| {
-            failure = Some(error);
-            None
-        })
-    });
-    match failure {
-        Some(error) => Err(error),
-        None => Ok((changed.records().len() > 0).then(|| changed.to_blob())),
-    }
-}
-
-/// Names a record, or one of those that are packed into it.
-fn record_id(record: &Record, part: usize) -> String {
-    match part {
-        0 => record.sequence_number.to_string(),
-        part => format!("{}.{part}", record.sequence_number),
-    }
-}
-
-fn parse(response: &[u8]) -> Result<HashMap<String, ResponseRecord>, DeliveryError> {
+fn results(records: &[UserRecord], response: &[u8]) -> Result<Vec<Transformed>, DeliveryError> {
     let parsed: Response = serde_json::from_slice(response).map_err(|error| {
         let returned = shorten(response);
-        DeliveryError::refused(format!(
+        DeliveryError::rejected(format!(
             "a transformation returns records, each with recordId, result and data, but the function returned {returned}: {error}"
         ))
     })?;
-    let records = parsed.records.into_iter();
-    Ok(records
-        .map(|record| (record.record_id.clone(), record))
-        .collect())
+    let mut results = HashMap::new();
+    for record in &parsed.records {
+        let id = record.record_id.as_str().unwrap_or_default();
+        results
+            .entry(id)
+            .and_modify(|first| *first = failed("the function returned this recordId twice"))
+            .or_insert_with(|| record.outcome());
+    }
+    let results = records.iter().map(|record| {
+        let result = results.remove(record.id().as_str());
+        result.unwrap_or_else(|| failed("the function did not return this recordId"))
+    });
+    Ok(results.collect())
+}
+
+impl ResponseRecord {
+    fn outcome(&self) -> Transformed {
+        match (self.result.as_str(), self.data.as_str()) {
+            (Some("Ok"), Some(data)) => match STANDARD.decode_to_vec(data) {
+                Ok(data) => Transformed::Data(Blob::from(data)),
+                Err(_) => failed("the function returned data that is not Base64"),
+            },
+            (Some("Ok"), None) => failed("the function returned Ok without data"),
+            (Some("Dropped"), _) => Transformed::Dropped,
+            (Some("ProcessingFailed"), _) => failed("the function returned ProcessingFailed"),
+            _ => {
+                failed("the function returned a result other than Ok, Dropped or ProcessingFailed")
+            }
+        }
+    }
+}
+
+fn failed(reason: &str) -> Transformed {
+    Transformed::Failed(reason.to_owned())
 }
 
 fn transformation_event(batch: &Batch<'_>) -> Value {
     let source = batch.source;
     let account = source.stream_arn.split(':').nth(4).unwrap_or_default();
-    let records = batch.records.iter().flat_map(|record| {
-        let parts = unpack(&record.data).enumerate();
-        parts.map(move |(part, data)| (record, part, data))
-    });
-    let records = records.map(|(record, part, data)| {
+    let records = batch.records.iter().map(|record| {
         let arrival = record.approximate_arrival_timestamp;
         let arrival = arrival.map(Timestamp::as_millis);
         json!({
-            "recordId": record_id(record, part),
+            "recordId": record.id(),
             "approximateArrivalTimestamp": arrival,
-            "data": STANDARD.encode_to_string(&data),
+            "data": STANDARD.encode_to_string(&record.data),
             "kinesisRecordMetadata": {
                 "sequenceNumber": record.sequence_number.as_str(),
-                "subsequenceNumber": part,
+                "subsequenceNumber": record.part,
                 "partitionKey": record.partition_key.as_deref(),
-                "shardId": batch.shard,
+                "shardId": record.shard.as_str(),
                 "approximateArrivalTimestamp": arrival,
             },
         })
     });
+    let first = batch.records.first().map(UserRecord::id);
     json!({
-        "invocationId": format!("{}-{}", batch.shard, batch.first_sequence_number()),
+        "invocationId": format!("{}-{}", batch.shard, first.unwrap_or_default()),
         "sourceKinesisStreamArn": source.stream_arn,
         "deliveryStreamArn": format!("arn:aws:firehose:{}:{account}:deliverystream/{}", source.region, source.pipe),
         "region": source.region,
         "records": records.collect::<Vec<_>>(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_wire::Text;
+
+    use super::*;
+
+    #[test]
+    fn a_wrong_result_costs_only_its_own_record() {
+        let response = json!({ "records": [
+            { "recordId": "0", "result": "Ok", "data": "YQ==" },
+            { "recordId": "1", "result": "Dropped", "data": null },
+            { "recordId": "2", "result": "Dropped" },
+            { "recordId": "3", "result": "ProcessingFailed", "data": null },
+            { "recordId": "4", "result": "Ok" },
+            { "recordId": "5", "result": "Ok", "data": "?" },
+            { "recordId": "6", "result": "ok", "data": "" },
+            { "recordId": "7", "result": "Ok", "data": "YQ==" },
+            { "recordId": "7", "result": "Ok", "data": "Yg==" },
+            { "recordId": 8, "result": "Dropped" },
+        ] });
+        let records = (0..9).map(|number| UserRecord {
+            sequence_number: Text::from(number.to_string()),
+            ..UserRecord::default()
+        });
+        let records: Vec<_> = records.collect();
+        let results = results(&records, response.to_string().as_bytes()).expect("results");
+        let data = Transformed::Data(Blob::from(b"a".to_vec()));
+        let good = [data, Transformed::Dropped, Transformed::Dropped];
+        assert_eq!((results.len(), &results[..3]), (9, &good[..]));
+        for result in &results[3..] {
+            assert!(matches!(result, Transformed::Failed(_)), "{result:?}");
+        }
+    }
 }

@@ -4,35 +4,30 @@
 //! Source: <https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-windows.html>
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anabranch_wire::Timestamp;
-use anabranch_wire::pipe_state::PipeLease;
-use anabranch_wire::shapes::Record;
+use anabranch_wire::versioned_json;
+use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::function::FunctionTarget;
-use super::{DeliveryError, shorten};
-use crate::batch::Batch;
-use crate::function::{WindowBounds, WindowCall, kinesis_event, refused_records};
-use crate::retry::Refused;
-use crate::state::{PipeState, ProgressEntry, WriteError};
+use super::function::{FunctionTarget, rejected_records};
+use super::{Capabilities, Confirmation, DeliveryError, Rejection, ShardStates, Target, shorten};
+use crate::batch::{Batch, Checkpoint, UserRecord};
+use crate::function::{EVENT_BYTES_MAX, WindowBounds, WindowCall, kinesis_event};
 
 /// The maximum size of a state. A larger one ends its window early, as in AWS Lambda.
 const STATE_BYTES_MAX: usize = 1 << 20;
-/// How long after the end of a window its last records may arrive here.
-const DELAY_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct WindowTarget {
-    pub(crate) function: FunctionTarget,
-    pub(crate) length: Duration,
-    pub(crate) pipe: String,
-    pub(crate) lease: PipeLease,
-    pub(crate) state: PipeState,
-    pub(crate) shards: Mutex<HashMap<String, Arc<ShardWindow>>>,
+    function: FunctionTarget,
+    length_millis: i64,
+    states: Arc<dyn ShardStates>,
+    /// What `states` has for each shard.
+    shards: Mutex<HashMap<String, Arc<ShardWindow>>>,
 }
 
 /// The window of one shard.
@@ -40,173 +35,88 @@ pub(crate) struct WindowTarget {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ShardWindow {
     /// The last record that was processed.
-    position: Option<String>,
+    position: Option<Checkpoint>,
     /// Milliseconds since 1970. `None` if no window is open.
     start: Option<i64>,
     state: Value,
 }
 
-impl ProgressEntry for ShardWindow {
-    fn sequence_numbers(&self) -> impl Iterator<Item = &str> {
-        self.position.as_deref().into_iter()
-    }
-}
-
-/// A time between two multiples of the window's length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Window {
-    /// Milliseconds since 1970.
-    start: i64,
-    end: i64,
-}
-
-impl Window {
-    pub(crate) fn contains(self, record: &Record) -> bool {
-        (self.start..self.end).contains(&arrival(record))
-    }
-
-    /// How long to wait for more of its records.
-    pub(crate) fn rest(self, now: Timestamp) -> Duration {
-        let rest = u64::try_from(self.end - now.as_millis()).unwrap_or(0);
-        Duration::from_millis(rest) + DELAY_MAX
-    }
-
-    fn bounds(self) -> WindowBounds {
-        let time = |millis| jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
-        WindowBounds {
-            start: time(self.start),
-            end: time(self.end),
+impl ShardWindow {
+    /// A shard without an open window.
+    fn ended(position: Option<Checkpoint>) -> Self {
+        Self {
+            position,
+            ..Self::default()
         }
     }
-}
-
-fn arrival(record: &Record) -> i64 {
-    let arrival = record.approximate_arrival_timestamp;
-    arrival.map_or(0, Timestamp::as_millis)
 }
 
 impl WindowTarget {
-    /// The window of a record.
-    pub(crate) fn window_of(&self, record: &Record) -> Window {
-        let length = i64::try_from(self.length.as_millis()).unwrap_or(i64::MAX);
-        self.window_from(arrival(record) / length * length)
-    }
-
-    /// The open window of a shard.
-    pub(crate) fn open_window(&self, shard_key: &str) -> Option<Window> {
-        let shard = self.lock().get(shard_key).cloned()?;
-        shard.start.map(|start| self.window_from(start))
-    }
-
-    fn window_from(&self, start: i64) -> Window {
-        let length = i64::try_from(self.length.as_millis()).unwrap_or(i64::MAX);
-        let end = start.saturating_add(length);
-        Window { start, end }
-    }
-
-    /// The last record in the state of a shard.
-    pub(crate) async fn position(&self, shard_key: &str) -> Result<Option<String>, DeliveryError> {
-        let stored = self.state.window(&self.pipe, shard_key).await;
-        let stored = stored.map_err(|error| DeliveryError::Unavailable(error.to_string()))?;
-        let window: ShardWindow = stored.unwrap_or_default();
-        let position = window.position.clone();
-        self.lock().insert(shard_key.to_owned(), Arc::new(window));
-        Ok(position)
-    }
-
-    /// Sends records of one window. A batch without records ends the open window.
-    pub(crate) async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let before = self.lock().get(batch.shard_key).cloned();
-        let before = before.unwrap_or_default();
-        let Some(first) = batch.records.first() else {
-            if let Some(start) = before.start {
-                let window = self.window_from(start);
-                self.end(batch, window, &before.state, false).await?;
-                let position = before.position.clone();
-                self.store(batch.shard_key, ended(position)).await?;
-            }
-            return Ok(());
-        };
-        let window = self.window_of(first);
-        let empty = json!({});
-        let state = before.start.map_or(&empty, |_| &before.state);
-        let response = self.call(batch, window, state, [false, false]).await?;
-        let refused = refused_records(batch, &response);
-        let mut state = serde_json::from_slice::<Value>(&response).unwrap_or_default();
-        let Some(state) = state.get_mut("state").map(Value::take) else {
-            let returned = shorten(&response);
-            return Err(DeliveryError::refused(format!(
-                "a function with a tumblingWindow returns its state, such as {{\"state\": {{}}}}, but this one returned {returned}"
-            )));
-        };
-        let done = match refused {
-            None => batch.records.len(),
-            Some(Refused::From(offset)) => offset,
-            Some(_) => 0,
-        };
-        if let Some(last) = batch.records[..done].last() {
-            let position = Some(last.sequence_number.to_string());
-            let after = if state.to_string().len() > STATE_BYTES_MAX {
-                self.end(batch, window, &state, true).await?;
-                ended(position)
-            } else {
-                ShardWindow {
-                    position,
-                    start: Some(window.start),
-                    state,
-                }
-            };
-            self.store(batch.shard_key, after).await?;
+    pub(crate) fn new(
+        function: FunctionTarget,
+        length: Duration,
+        states: Arc<dyn ShardStates>,
+    ) -> Self {
+        Self {
+            function,
+            length_millis: i64::try_from(length.as_millis()).unwrap_or(i64::MAX),
+            states,
+            shards: Mutex::default(),
         }
-        match refused {
-            None => Ok(()),
-            Some(refused) => Err(DeliveryError::Refused {
-                refused,
-                message: format!("the function returned {}", shorten(&response)),
-            }),
-        }
+    }
+
+    fn start_of(&self, record: &UserRecord) -> i64 {
+        record.arrival_millis() / self.length_millis * self.length_millis
+    }
+
+    fn window_from(&self, start: i64) -> Range<i64> {
+        start..start.saturating_add(self.length_millis)
     }
 
     /// The last call of a window.
     async fn end(
         &self,
         batch: &Batch<'_>,
-        window: Window,
+        start: i64,
         state: &Value,
         is_early: bool,
     ) -> Result<(), DeliveryError> {
         let nothing = batch.part(0, 0);
-        let call = self.call(&nothing, window, state, [true, is_early]);
+        let call = self.call(&nothing, start, state, [true, is_early]);
         call.await.map(drop)
     }
 
     async fn call(
         &self,
         batch: &Batch<'_>,
-        window: Window,
+        start: i64,
         state: &Value,
         [is_final, is_early]: [bool; 2],
     ) -> Result<bytes::Bytes, DeliveryError> {
+        let time = |millis| jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
         let call = WindowCall {
-            window: window.bounds(),
+            window: WindowBounds {
+                start: time(start),
+                end: time(self.window_from(start).end),
+            },
             state,
             shard_id: batch.shard,
             event_source_arn: &batch.source.stream_arn,
             is_final,
             is_early,
         };
-        self.function.call(kinesis_event(batch, Some(call))).await
+        let event = kinesis_event(batch, Some(call));
+        self.function.call(batch.source, event).await
     }
 
     async fn store(&self, shard_key: &str, window: ShardWindow) -> Result<(), DeliveryError> {
-        let lease = (self.pipe.as_str(), &self.lease);
-        let stored = self.state.store_window(lease, shard_key, json!(window));
-        stored.await.map_err(|error| match error {
-            WriteError::LeaseLost => DeliveryError::Superseded,
-            WriteError::Call(error) => DeliveryError::Unavailable(error.to_string()),
-        })?;
+        self.states.store(shard_key, json!(window)).await?;
         self.lock().insert(shard_key.to_owned(), Arc::new(window));
         Ok(())
+    }
+
+    fn stored(&self, shard_key: &str) -> Arc<ShardWindow> {
+        self.lock().get(shard_key).cloned().unwrap_or_default()
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<ShardWindow>>> {
@@ -214,10 +124,92 @@ impl WindowTarget {
     }
 }
 
-/// A shard without an open window.
-fn ended(position: Option<String>) -> ShardWindow {
-    ShardWindow {
-        position,
-        ..ShardWindow::default()
+#[async_trait]
+impl Target for WindowTarget {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            confirmation: Confirmation::Checkpoint,
+            bytes_max: EVENT_BYTES_MAX - STATE_BYTES_MAX,
+            // A window that ends early takes two calls.
+            timeout: 2 * self.function.call_time_max(),
+            ..self.function.capabilities()
+        }
+    }
+
+    fn size(&self, record: &UserRecord) -> usize {
+        self.function.size(record)
+    }
+
+    /// Sends records of one window. A batch without records ends the open window.
+    async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let before = self.stored(batch.shard_key);
+        let Some(first) = batch.records.first() else {
+            if let Some(start) = before.start {
+                self.end(batch, start, &before.state, false).await?;
+                self.discard_window(batch.shard_key).await?;
+            }
+            return Ok(());
+        };
+        let start = self.start_of(first);
+        let empty = json!({});
+        let state = before.start.map_or(&empty, |_| &before.state);
+        let response = self.call(batch, start, state, [false, false]).await?;
+        let rejection = rejected_records(batch, &response);
+        let mut state = serde_json::from_slice::<Value>(&response).unwrap_or_default();
+        let Some(state) = state.get_mut("state").map(Value::take) else {
+            let returned = shorten(&response);
+            return Err(DeliveryError::rejected(format!(
+                "a function with a tumblingWindow returns its state, such as {{\"state\": {{}}}}, but this one returned {returned}"
+            )));
+        };
+        let done = match &rejection {
+            None => batch.records.len(),
+            Some(Rejection::From(offset, _)) => *offset,
+            Some(_) => 0,
+        };
+        if let position @ Some(_) = batch.part(0, done).end() {
+            let after = if state.to_string().len() > STATE_BYTES_MAX {
+                self.end(batch, start, &state, true).await?;
+                ShardWindow::ended(position)
+            } else {
+                let start = Some(start);
+                ShardWindow {
+                    position,
+                    start,
+                    state,
+                }
+            };
+            self.store(batch.shard_key, after).await?;
+        }
+        rejection.map_or(Ok(()), |it| Err(DeliveryError::Record(it)))
+    }
+
+    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        self.function.preview(batch).await
+    }
+
+    async fn checkpoint(&self, shard_key: &str) -> Result<Option<Checkpoint>, DeliveryError> {
+        let window = match self.states.load(shard_key).await? {
+            Some((name, value)) => versioned_json::decode::<ShardWindow>(&name, &value)
+                .map_err(|error| DeliveryError::Configuration(error.to_string()))?,
+            None => ShardWindow::default(),
+        };
+        let position = window.position.clone();
+        self.lock().insert(shard_key.to_owned(), Arc::new(window));
+        Ok(position)
+    }
+
+    fn window_of(&self, record: &UserRecord) -> Option<Range<i64>> {
+        Some(self.window_from(self.start_of(record)))
+    }
+
+    fn open_window(&self, shard_key: &str) -> Option<Range<i64>> {
+        let start = self.stored(shard_key).start?;
+        Some(self.window_from(start))
+    }
+
+    async fn discard_window(&self, shard_key: &str) -> Result<(), DeliveryError> {
+        let position = self.stored(shard_key).position.clone();
+        self.store(shard_key, ShardWindow::ended(position)).await
     }
 }

@@ -1,0 +1,197 @@
+//! Serves the APIs of AWS Lambda for one function. [`calls`] and [`extensions`] decide, and the other modules speak HTTP.
+
+mod calls;
+mod extensions;
+mod extensions_api;
+mod invoke_api;
+mod runtime_api;
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::connect_info::Connected;
+use axum::http::{Response, StatusCode};
+use axum::serve::IncomingStream;
+use futures_util::future::BoxFuture;
+use serde_json::json;
+use tokio::net::TcpListener;
+use tokio::sync::Notify;
+use tokio::time::timeout_at;
+use tracing::{Instrument as _, info_span};
+
+pub use calls::Runtimes;
+use calls::{Calls, Connection};
+use extensions::Extensions;
+pub(crate) use invoke_api::{FUNCTION_ERROR, INSTANCE, PATIENCE};
+
+#[derive(Clone, Debug)]
+pub struct FunctionSettings {
+    pub name: String,
+    /// How long one call may take, until [`FunctionHost::set_timeout`].
+    pub timeout: Duration,
+    pub runtimes: Runtimes,
+    /// For extensions, and for calls that do not name the function by its ARN.
+    pub account_id: String,
+    pub region: String,
+}
+
+/// Passes the events of pipes to the processes of one function.
+#[derive(Debug)]
+pub struct FunctionHost {
+    settings: FunctionSettings,
+    /// Tells this pod from the others behind the Service.
+    instance: String,
+    state: Mutex<HostState>,
+    changed: Notify,
+}
+
+#[derive(Debug)]
+struct HostState {
+    calls: Calls,
+    extensions: Extensions,
+}
+
+impl Connected<IncomingStream<'_, TcpListener>> for Connection {
+    fn connect_info(stream: IncomingStream<'_, TcpListener>) -> Self {
+        // Otherwise the body of a response can wait for the acknowledgement of its head.
+        let _ = stream.io().set_nodelay(true);
+        Self::default()
+    }
+}
+
+impl FunctionHost {
+    pub fn new(settings: FunctionSettings) -> Arc<Self> {
+        let state = HostState {
+            calls: Calls::new(settings.runtimes, settings.timeout, Instant::now()),
+            extensions: Extensions::default(),
+        };
+        Arc::new(Self {
+            settings,
+            instance: random_uuid(),
+            state: Mutex::new(state),
+            changed: Notify::new(),
+        })
+    }
+
+    /// Serves the function's own processes, and the Invoke API as well if no other listener does. Never returns without an
+    /// error.
+    pub fn serve(
+        self: Arc<Self>,
+        runtime: TcpListener,
+        invoke: Option<TcpListener>,
+    ) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
+            let serve = |listener: TcpListener, routes: Router<Arc<Self>>| {
+                let routes = routes.with_state(Arc::clone(&self));
+                let service = routes.into_make_service_with_connect_info::<Connection>();
+                axum::serve(listener, service).into_future()
+            };
+            let own = runtime_api::routes().merge(extensions_api::routes());
+            let serving = async {
+                match invoke {
+                    Some(invoke) => {
+                        let invoke = serve(invoke, invoke_api::routes());
+                        tokio::try_join!(serve(runtime, own), invoke).map(drop)
+                    }
+                    None => serve(runtime, own.merge(invoke_api::routes())).await,
+                }
+            };
+            let span = info_span!("function", name = self.settings.name);
+            tokio::select! {
+                served = serving => served,
+                () = self.keep_deadlines().instrument(span) => Ok(()),
+            }
+        })
+    }
+
+    pub fn set_timeout(&self, timeout: Duration) {
+        self.update(|state, _| state.calls.timeout = timeout);
+    }
+
+    /// Ends the running call with an error, because the function has ended and does not start again.
+    pub fn function_has_ended(&self) {
+        self.update(|state, now| state.calls.stop(now));
+    }
+
+    /// Deadlines belong to the host, so they also hold when a caller has gone.
+    async fn keep_deadlines(&self) {
+        loop {
+            let changed = self.changed.notified();
+            let (has_changed, next) = {
+                let (mut state, now) = (self.lock(), Instant::now());
+                let has_changed = state.calls.time_out(now) | state.extensions.time_out(now);
+                let held = state.extensions.held_until();
+                state.calls.end_waits(held.is_some(), now);
+                let next = state.calls.next_deadline(held.is_some());
+                (has_changed, next.into_iter().chain(held).min())
+            };
+            if has_changed {
+                self.changed.notify_waiters();
+            }
+            match next {
+                Some(next) => drop(timeout_at(next.into(), changed).await),
+                None => changed.await,
+            }
+        }
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut HostState, Instant) -> T) -> T {
+        let result = change(&mut self.lock(), Instant::now());
+        self.changed.notify_waiters();
+        result
+    }
+
+    /// Waits until `change` is possible.
+    async fn update_when<T>(
+        &self,
+        mut change: impl FnMut(&mut HostState, Instant) -> Option<T>,
+    ) -> T {
+        loop {
+            let changed = self.changed.notified();
+            let result = change(&mut self.lock(), Instant::now());
+            if let Some(result) = result {
+                self.changed.notify_waiters();
+                return result;
+            }
+            changed.await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HostState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A UUID of version 4.
+fn random_uuid() -> String {
+    let hex = format!("{:032x}", rand::random::<u128>());
+    let (a, b, c) = (&hex[..8], &hex[8..12], &hex[13..16]);
+    format!("{a}-{b}-4{c}-8{}-{}", &hex[17..20], &hex[20..])
+}
+
+/// The time after `wait`, since 1970.
+fn time_after(wait: Duration) -> Duration {
+    let time = SystemTime::now() + wait;
+    time.duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default()
+}
+
+fn json_response(status: StatusCode, body: impl Into<Body>) -> Response<Body> {
+    Response::builder()
+        .status(status)
+        .header("content-type", "application/json")
+        .body(body.into())
+        .expect("valid headers")
+}
+
+fn error_response(status: StatusCode, kind: &str, message: &str) -> Response<Body> {
+    let error = json!({ "errorType": kind, "errorMessage": message });
+    json_response(status, error.to_string())
+}
+
+fn accepted() -> Response<Body> {
+    json_response(StatusCode::ACCEPTED, r#"{"status":"OK"}"#)
+}

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_client::Kinesis;
 use anabranch_crds::{DesiredPipe, Secrets};
 use anabranch_pipes::{
-    ConfiguredPipe, Environment, FunctionHost, PipeHealth, Reports, Worker, WorkerSettings,
-    http_client,
+    ConfiguredPipe, Environment, FunctionHost, FunctionSettings, PipeHealth, Reports, Runtimes,
+    Worker, WorkerSettings, http_client,
 };
 use anyhow::Context as _;
 use tokio::net::TcpListener;
@@ -32,29 +32,48 @@ pub(crate) struct LocalPipes {
     pub(crate) group: String,
 }
 
+/// The pipes of this process, while they run.
+pub(crate) struct RunningPipes {
+    pub(crate) reports: Reports,
+    pipes: watch::Sender<Vec<Arc<ConfiguredPipe>>>,
+    functions: LocalFunctions,
+}
+
+/// The Runtime APIs of this process. Each stays open until it stops, so that a function keeps its address.
+struct LocalFunctions {
+    next: SocketAddr,
+    hosts: BTreeMap<String, (SocketAddr, Arc<FunctionHost>)>,
+    /// Where each pipe calls its function.
+    addresses: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+}
+
 impl LocalPipes {
     /// Starts all pipes. They run until `stop` is cancelled.
     pub(crate) async fn start(
         self,
         tasks: &TaskTracker,
         stop: CancellationToken,
-    ) -> anyhow::Result<Reports> {
-        let environment = self.environment(tasks, &stop).await?;
-        let pipes = self.pipes.into_iter();
-        let pipes = pipes.map(|pipe| Arc::new(ConfiguredPipe::new(pipe, &self.secrets)));
-        let (sender, pipes) = watch::channel(pipes.collect());
+    ) -> anyhow::Result<RunningPipes> {
+        let (environment, functions) = self.open(tasks, &stop).await?;
+        let (sender, pipes) = watch::channel(configure(self.pipes, &self.secrets));
         let worker = Worker::new(WorkerSettings {
             group: self.group,
             id: format!("{}-{:08x}", hostname(), fastrand::u32(..)),
             environment: Arc::new(environment),
             pipes,
         });
-        let reports = worker.reports();
+        let running = RunningPipes {
+            reports: worker.reports(),
+            pipes: sender.clone(),
+            functions,
+        };
         tasks.spawn(async move {
             worker.run(stop).await;
             drop(sender);
         });
-        Ok(reports)
+        Ok(running)
     }
 
     /// Opens the Runtime API of each function, until `stop` is cancelled.
@@ -63,54 +82,105 @@ impl LocalPipes {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Environment> {
-        let addresses = self.start_functions(tasks, stop).await?;
-        Ok(Environment {
-            kinesis: Arc::clone(&self.kinesis),
-            http: http_client()?,
-            function_url: Box::new(move |pipe| {
-                let address = addresses.get(pipe);
-                address.map_or_else(String::new, |address| format!("http://{address}"))
-            }),
-        })
+        Ok(self.open(tasks, stop).await?.0)
     }
 
-    /// Opens the Runtime API of each function. Returns the addresses of the functions, by pipe.
-    async fn start_functions(
+    async fn open(
         &self,
         tasks: &TaskTracker,
         stop: &CancellationToken,
-    ) -> anyhow::Result<BTreeMap<String, SocketAddr>> {
-        let mut next = self.runtime_api;
-        let mut addresses = BTreeMap::new();
-        for pipe in &self.pipes {
+    ) -> anyhow::Result<(Environment, LocalFunctions)> {
+        let mut functions = LocalFunctions {
+            next: self.runtime_api,
+            hosts: BTreeMap::new(),
+            addresses: Arc::default(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        };
+        functions.open(&self.pipes).await?;
+        let addresses = Arc::clone(&functions.addresses);
+        let environment = Environment {
+            kinesis: Arc::clone(&self.kinesis),
+            http: http_client()?,
+            connections: anabranch_pipes::Connections::from_process(),
+            function_url: Box::new(move |pipe| {
+                let addresses = addresses.lock().unwrap_or_else(PoisonError::into_inner);
+                let address = addresses.get(pipe);
+                address.map_or_else(String::new, |address| format!("http://{address}"))
+            }),
+        };
+        Ok((environment, functions))
+    }
+}
+
+impl RunningPipes {
+    /// Starts, restarts and stops pipes, so that these run. An unchanged pipe goes on.
+    pub(crate) async fn replace(
+        &mut self,
+        pipes: Vec<DesiredPipe>,
+        secrets: &Secrets,
+    ) -> anyhow::Result<()> {
+        self.functions.open(&pipes).await?;
+        self.pipes.send_replace(configure(pipes, secrets));
+        Ok(())
+    }
+}
+
+fn configure(pipes: Vec<DesiredPipe>, secrets: &Secrets) -> Vec<Arc<ConfiguredPipe>> {
+    let configure = |pipe| Arc::new(ConfiguredPipe::new(pipe, secrets));
+    pipes.into_iter().map(configure).collect()
+}
+
+impl LocalFunctions {
+    async fn open(&mut self, pipes: &[DesiredPipe]) -> anyhow::Result<()> {
+        for pipe in pipes {
             let Some(function) = pipe.function() else {
                 continue;
             };
-            let name = &pipe.name;
-            if let Some(port) = function.port {
-                addresses.insert(name.clone(), SocketAddr::from(([127, 0, 0, 1], port)));
-                continue;
-            }
-            let listener = TcpListener::bind(next).await;
-            let listener =
-                listener.with_context(|| format!("listen on {next} for the function of {name}"))?;
-            let address = listener.local_addr()?;
-            let host = FunctionHost::new(name, function.call_timeout());
-            let serving = host.serve(listener, None);
-            let serving = stop.clone().run_until_cancelled_owned(serving);
-            tasks.spawn(async move {
-                if let Some(Err(error)) = serving.await {
-                    warn!(%error, "the Runtime API has stopped");
-                }
-            });
-            info!(
-                pipe = name,
-                "start the function with AWS_LAMBDA_RUNTIME_API={address}"
-            );
-            addresses.insert(name.clone(), address);
-            next = SocketAddr::new(address.ip(), address.port().saturating_add(1));
+            let address = match function.port {
+                Some(port) => SocketAddr::from(([127, 0, 0, 1], port)),
+                None => self.host(&pipe.name, function.call_timeout()).await?,
+            };
+            let addresses = self.addresses.lock();
+            let mut addresses = addresses.unwrap_or_else(PoisonError::into_inner);
+            addresses.insert(pipe.name.clone(), address);
         }
-        Ok(addresses)
+        Ok(())
+    }
+
+    /// Returns the address of the function's Runtime API, and opens it if it is new.
+    async fn host(&mut self, name: &str, timeout: Duration) -> anyhow::Result<SocketAddr> {
+        if let Some((address, host)) = self.hosts.get(name) {
+            host.set_timeout(timeout);
+            return Ok(*address);
+        }
+        let next = self.next;
+        let listener = TcpListener::bind(next).await;
+        let listener =
+            listener.with_context(|| format!("listen on {next} for the function of {name}"))?;
+        let address = listener.local_addr()?;
+        let host = FunctionHost::new(FunctionSettings {
+            name: name.to_owned(),
+            timeout,
+            runtimes: Runtimes::Many,
+            // Each call names the real ones.
+            account_id: "000000000000".to_owned(),
+            region: "us-east-1".to_owned(),
+        });
+        let serving = Arc::clone(&host).serve(listener, None);
+        let serving = self.stop.clone().run_until_cancelled_owned(serving);
+        self.tasks.spawn(async move {
+            if let Some(Err(error)) = serving.await {
+                warn!(%error, "the Runtime API has stopped");
+            }
+        });
+        info!(
+            pipe = name,
+            "start the function with AWS_LAMBDA_RUNTIME_API={address}"
+        );
+        self.hosts.insert(name.to_owned(), (address, host));
+        self.next = SocketAddr::new(address.ip(), address.port().saturating_add(1));
+        Ok(address)
     }
 }
 
@@ -124,9 +194,7 @@ pub(crate) async fn follow_health(reports: Reports, mut show: impl FnMut(&str, &
     let mut shown = BTreeMap::<String, String>::new();
     loop {
         let current: Vec<_> = {
-            let reports = reports
-                .lock()
-                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
             let current = reports.iter();
             current
                 .map(|(name, report)| (name.clone(), report.health()))

@@ -20,7 +20,7 @@ PROCESSES = {
     "dataplane/net/src/certificate_metrics.rs": "gateway, shard pod, standalone",
     "dataplane/net/": "shard pod",
     "dataplane/shard/": "shard pod, standalone",
-    "dataplane/src/cluster/pipe_metrics.rs": "worker",
+    "dataplane/src/cluster/pipe_metrics.rs": "worker, standalone",
     "dataplane/src/standalone/clock.rs": "shard pod, standalone",
     "dataplane/state/": "shard pod, standalone",
     "operator/": "operator",

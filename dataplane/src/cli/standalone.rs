@@ -131,6 +131,10 @@ pub(super) struct StorageArgs {
     #[arg(long, value_name = "DIR", env = "ANABRANCH_MANIFESTS")]
     manifests: Option<PathBuf>,
 
+    /// Start, change and stop pipes when their manifests or Secrets change, without a restart
+    #[arg(long, env = "ANABRANCH_WATCH_PIPES", requires = "manifests")]
+    watch_pipes: bool,
+
     /// Address for the function of the first pipe in the manifests: start it with AWS_LAMBDA_RUNTIME_API set to this. Each
     /// further function uses the next port
     #[arg(long, value_name = "HOST:PORT", env = "ANABRANCH_RUNTIME_API", default_value = "127.0.0.1:9001", value_parser = parse_listen)]
@@ -401,6 +405,7 @@ impl StandaloneArgs {
             console: self.listeners.console(),
             data_dir: self.storage.data_dir.clone(),
             manifests: self.storage.manifests.clone(),
+            watch_pipes: self.storage.watch_pipes,
             runtime_api: self.storage.runtime_api,
             autoscaling: !self.autoscaling.no_autoscaling,
             authentication: self.access.authentication()?,

@@ -8,7 +8,7 @@ mod catalog_copy;
 mod gateway;
 mod generated_secrets;
 mod options;
-mod pipe_metrics;
+pub(crate) mod pipe_metrics;
 mod process;
 mod shard_pod;
 mod state_cache;

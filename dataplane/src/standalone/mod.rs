@@ -10,6 +10,7 @@ mod migrating;
 #[cfg(test)]
 mod model_test;
 pub(crate) mod options;
+mod pipe_manifests;
 #[cfg(test)]
 mod position_test;
 pub(crate) mod retention;
@@ -72,7 +73,9 @@ async fn start(
         apply_manifests(manifests, &components).await?;
     }
     let manifests = manifests.unwrap_or_default();
-    server.run_pipes(options, &manifests).await?;
+    server
+        .run_pipes(options, &manifests, &components.registry)
+        .await?;
     let desired_streams = manifests.streams;
     if options.autoscaling {
         server.autoscale(options, &components, desired_streams.clone())?;

@@ -1,8 +1,8 @@
 //! The running parts of a standalone server: listeners and background tasks. They stop in reverse order.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anabranch_catalog::autoscaler::{ConsumerLags, ScalingMetrics};
@@ -30,7 +30,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use super::{StandaloneOptions, retention, scrubbing, series_gc};
+use super::{StandaloneOptions, pipe_manifests, retention, scrubbing, series_gc};
+use crate::cluster::pipe_metrics;
 use crate::pipes::{LocalPipes, follow_health};
 use crate::standalone::assemble::{Components, stored_shards};
 use crate::standalone::options::{Authentication, ConsoleMode, ConsoleOptions};
@@ -47,6 +48,8 @@ pub(super) struct RunningServer {
     own_key: Credentials,
     /// From the consumer monitor to the autoscaler.
     lags: Arc<ConsumerLags>,
+    /// Updates the metrics of the pipes, once they run.
+    update_pipe_metrics: Arc<OnceLock<pipe_metrics::Update>>,
     /// Cancelled first, because pipes are clients of this server.
     stop_pipes: CancellationToken,
     /// Cancelled next, to stop accepting requests.
@@ -107,6 +110,7 @@ impl RunningServer {
             tasks,
             own_key,
             lags: Arc::default(),
+            update_pipe_metrics: Arc::default(),
             stop_pipes: CancellationToken::new(),
             stop_requests,
             stop_background,
@@ -207,8 +211,10 @@ impl RunningServer {
         &self,
         options: &StandaloneOptions,
         manifests: &Manifests,
+        registry: &Registry,
     ) -> anyhow::Result<()> {
-        if manifests.pipes.is_empty() {
+        let watched = options.manifests.clone().filter(|_| options.watch_pipes);
+        if manifests.pipes.is_empty() && watched.is_none() {
             return Ok(());
         }
         let endpoint: Endpoint = format!("http://{}", local(self.listening))
@@ -223,7 +229,16 @@ impl RunningServer {
             runtime_api: options.runtime_api,
             group: "standalone".to_owned(),
         };
-        let reports = pipes.start(&self.tasks, self.stop_pipes.clone()).await?;
+        let running = pipes.start(&self.tasks, self.stop_pipes.clone()).await?;
+        let reports = Arc::clone(&running.reports);
+        let update = pipe_metrics::register(registry, Arc::clone(&reports))?;
+        self.update_pipe_metrics.get_or_init(|| update);
+        if let Some(path) = watched {
+            let applied = (manifests.pipes.clone(), manifests.secrets.clone());
+            let following = pipe_manifests::follow(path, applied, running);
+            let ends = self.stop_pipes.clone();
+            self.tasks.spawn(ends.run_until_cancelled_owned(following));
+        }
         let logging = follow_health(reports, |pipe, health| {
             if health.is_ready() {
                 info!(pipe, state = health.state, "pipe");
@@ -300,6 +315,13 @@ impl RunningServer {
                 readiness()
             } else {
                 Err("the server is starting".to_owned())
+            }
+        });
+        let (of_pipes, of_store) = (Arc::clone(&self.update_pipe_metrics), pages.before_scrape);
+        pages.before_scrape = Arc::new(move || {
+            of_store();
+            if let Some(update) = of_pipes.get() {
+                update();
             }
         });
         let pages = pages.service_with_liveness(console, liveness(Arc::clone(&components.store)));

@@ -96,6 +96,15 @@ def test_two_streams_share_an_index_and_each_document_has_its_own_reason(kinesis
     assert sorted(it.split(":")[1] for it in ids) == sorted(streams * 2)
 
 
+def test_the_key_of_a_document_can_come_from_the_mapping(kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
+    stream, index = make_stream(), stand_in(accept)
+    put(kinesis, stream, {"shop": "a:b"}, key="7")
+    to = {"opensearch": {"url": index.url, "index": "orders", "upsert": {"key": ["shop", "id"]}}}
+    start_pipe(manifests({stream: {"to": to, "mapping": {"id": {"metadata": "PartitionKey"}}}}))
+    eventually(lambda: index.requests, what="a request")
+    assert index.requests[0].body == b'{"index":{"_id":"a%3Ab:7"}}\n{"shop":"a:b","id":"7"}\n'
+
+
 def test_a_pipe_of_release_743f1a3_keeps_its_document_ids(server, kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
     """That release counted only the members of an aggregate that pass the filter."""
     stream, aggregate, index = make_stream(), AggRecord(), stand_in(accept)

@@ -17,6 +17,7 @@ from harness.server import free_port
 HBA = """
 hostssl all certified 127.0.0.1/32 trust clientcert=verify-ca
 hostssl all encrypted 127.0.0.1/32 trust
+host all scram 127.0.0.1/32 scram-sha-256
 hostnossl all plain 127.0.0.1/32 trust
 host all postgres 127.0.0.1/32 trust
 """
@@ -36,6 +37,7 @@ def test_each_sslmode_connects_as_libpq_does(kinesis, make_stream, start_pipe, t
         f"encrypted@{here}?sslmode=allow": True,
         f"plain@{here}?sslmode=prefer": False,
         f"postgres@{here}?sslmode=require": True,
+        f"scram:right@{here}?channel_binding=require": True,
         f"{by_name}sslmode=verify-ca&{ca}": True,
         f"certified@{here}?sslmode=verify-full&{ca}&{client}": True,
     }
@@ -43,6 +45,7 @@ def test_each_sslmode_connects_as_libpq_does(kinesis, make_stream, start_pipe, t
         f"{by_name}sslmode=verify-full&{ca}",
         f"postgres@{here}?sslmode=require&sslrootcert={tmp_path}/other.crt",
         f"plain@{here}?sslmode=require",
+        f"scram:wrong@{here}",
         f"certified@{here}?sslmode=require",
     ]
     with Postgres() as postgres:
@@ -54,6 +57,7 @@ def test_each_sslmode_connects_as_libpq_does(kinesis, make_stream, start_pipe, t
             settings.write("ssl = on\nssl_ca_file = 'ca.crt'\n")
         postgres.query("""
             CREATE USER certified SUPERUSER; CREATE USER encrypted SUPERUSER; CREATE USER plain SUPERUSER;
+            CREATE USER scram SUPERUSER PASSWORD 'right';
             CREATE FUNCTION has_tls() RETURNS bool LANGUAGE sql AS 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'""")
         postgres.stop()
         postgres.start()
@@ -84,6 +88,15 @@ def test_each_sslmode_connects_as_libpq_does(kinesis, make_stream, start_pipe, t
             eventually(lambda is_told=is_told: any(map(is_told, process.log().splitlines())), what=f"the reason of {name}")
         found = "SELECT " + ", ".join(f"(SELECT tls FROM t{at})" for at in range(len(targets)))
         eventually(lambda: postgres.query(found) == [tuple(expected)], what="the rows")
+
+        # Without extensions, `openssl x509` writes version 1 of X.509, which rustls cannot verify.
+        request = subprocess.check_output(["openssl", "req", "-new", "-key", data / "server.key", "-subj", "/CN=old"])
+        sign = ["openssl", "x509", "-req", "-signkey", data / "server.key", "-out", data / "server.crt"]
+        subprocess.run(sign, input=request, check=True, capture_output=True)
+        postgres.stop()
+        postgres.start()
+        put(kinesis, stream, {"id": 2})
+        eventually(lambda: postgres.query("SELECT tls FROM t1 WHERE id = 2") == [(True,)], what="a row with the default mode")
 
 
 def test_many_shards_share_four_connections_through_pgbouncer(kinesis, make_stream, start_pipe, postgres):

@@ -1,6 +1,6 @@
 //! A bounded pool of connections to PostgreSQL, or to a database with its protocol.
 //!
-//! Users of a connection prepare no named statement and set nothing outside a transaction, so a PgBouncer in transaction mode
+//! Users of a connection prepare no named statement and set nothing outside a transaction, so `pgbouncer` in transaction mode
 //! can be in between.
 
 use std::fmt;

@@ -81,26 +81,20 @@ impl OpenSearchTarget {
     }
 
     fn operation(&self, record: &UserRecord) -> Result<Operation, String> {
-        let upsert = self.upsert.as_ref();
-        let document = if upsert.is_some_and(|(upsert, _)| upsert.is_deletion(record)) {
-            None
-        } else {
-            let line = self.fields.line(record).map_err(|it| it.to_string())?;
-            let is_unchanged = *line == *record.data.0;
-            Some(if is_unchanged {
-                record.data.0.clone()
-            } else {
-                line.into_owned().into()
-            })
-        };
+        let line = self.fields.line(record)?;
+        // The key and the event time can be fields that `mapping` adds.
+        let changed = (*line != *record.data.0).then(|| UserRecord {
+            data: line.into_owned().into(),
+            approximate_arrival_timestamp: record.approximate_arrival_timestamp,
+            ..UserRecord::default()
+        });
+        let document = changed.as_ref().unwrap_or(record);
+        let (upsert, dated) = (self.upsert.as_ref(), self.dated_index.as_ref());
+        let is_deletion = upsert.is_some_and(|(upsert, _)| upsert.is_deletion(record));
         Ok(Operation {
-            key: upsert.map(|(_, paths)| key(record, paths)).transpose()?,
-            index: self
-                .dated_index
-                .as_ref()
-                .map(|it| it.of(record))
-                .transpose()?,
-            document,
+            key: upsert.map(|(_, paths)| key(document, paths)).transpose()?,
+            index: dated.map(|it| it.of(document)).transpose()?,
+            document: (!is_deletion).then(|| document.data.0.clone()),
         })
     }
 

@@ -45,8 +45,8 @@ spec:
                 properties:
                   records:
                     description: |-
-                      Maximum number of records. Defaults to 100 for `function`, as in AWS, 500 for `stream`, no limit for `s3`, `iceberg` and
-                      `redshift`, and 5000 for other targets.
+                      Maximum number of records. Defaults to 100 for `function`, `webhook` and `sns`, 500 for `stream`, no limit for `s3`,
+                      `iceberg` and `redshift`, and 5000 for other targets.
                     format: int64
                     minimum: 0.0
                     type: integer
@@ -72,6 +72,18 @@ spec:
                     - message: 'batch.window must be a time of at most 15m: for example 5s'
                       rule: self.matches('^[0-9]{1,6}(ms|s|m)$') && duration(self) <= duration('15m')
                 type: object
+              decode:
+                description: |-
+                  How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, removes a byte order
+                  mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
+                  subscription filter, and `CloudWatchLogsMessages` keeps only its message. `None` keeps the bytes. Defaults to `None` for
+                  `http` and for the format `Raw` of `s3`, and to `Json` for other targets. Functions and streams get records unchanged.
+                enum:
+                - None
+                - Json
+                - CloudWatchLogs
+                - CloudWatchLogsMessages
+                type: string
               filter:
                 description: |-
                   Patterns as in the event filters of AWS Lambda, such as `{data: {type: [card]}}`. The pipe sends a record if one of them
@@ -95,11 +107,120 @@ spec:
                 x-kubernetes-validations:
                 - message: from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number
                   rule: self in ['TrimHorizon', 'Latest'] || self.matches('^[0-9]{21,60}$') || self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')
+              mapping:
+                additionalProperties:
+                  description: Where a column takes its value from.
+                  properties:
+                    encoding:
+                      description: 'How the field writes binary data: `Base64` or `Hex`. Without it, text that is valid in both is rejected.'
+                      enum:
+                      - Base64
+                      - Hex
+                      type: string
+                    epochUnit:
+                      description: |-
+                        Unit of the field's epoch numbers: `Seconds`, `Milliseconds`, `Microseconds` or `Nanoseconds`. Without it, the size of a
+                        number tells its unit, for times from 1980 to 2286.
+                      enum:
+                      - Seconds
+                      - Milliseconds
+                      - Microseconds
+                      - Nanoseconds
+                      type: string
+                    field:
+                      description: Path of a field, such as `user.country` or `items.0.price`. Defaults to the name of the column.
+                      maxLength: 255
+                      minLength: 1
+                      type: string
+                    metadata:
+                      description: |-
+                        In place of a field: `PartitionKey`, `SequenceNumber`, `SubSequenceNumber`, `ShardId`, `ArrivalTime`, or `Data` for the
+                        whole record.
+                      enum:
+                      - PartitionKey
+                      - SequenceNumber
+                      - SubSequenceNumber
+                      - ShardId
+                      - ArrivalTime
+                      - Data
+                      type: string
+                    round:
+                      default: false
+                      description: |-
+                        Whether a number is rounded to the digits of the column, and a time is cut to its date in UTC. Otherwise such a value is
+                        rejected.
+                      type: boolean
+                  type: object
+                  x-kubernetes-validations:
+                  - message: 'metadata excludes field, epochUnit and encoding: remove them'
+                    rule: '!has(self.metadata) || !has(self.field) && !has(self.epochUnit) && !has(self.encoding)'
+                description: |-
+                  The source of columns, by their names, such as `{country: {field: user.country}, key: {metadata: PartitionKey}}`. Other
+                  columns take the field with their name, regardless of case. For OpenSearch and JSON Lines, each entry adds a field.
+                maxProperties: 1000
+                type: object
               onFailure:
                 description: |-
-                  On-failure destination: the dead-letter stream for records that exceed the limits of `retry`. Without it, they are
+                  On-failure destination: the stream or bucket for records that exceed the limits of `retry`. Without it, they are
                   discarded.
                 properties:
+                  s3:
+                    description: A bucket that receives each of these documents as an object.
+                    properties:
+                      bucket:
+                        description: Name of the bucket.
+                        maxLength: 63
+                        minLength: 3
+                        type: string
+                      credentials:
+                        description: |-
+                          Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+                          identity of the workers.
+                        type: string
+                      endpoint:
+                        description: URL of the store. Defaults to that of AWS.
+                        maxLength: 2048
+                        type: string
+                        x-kubernetes-validations:
+                        - message: a URL must start with http:// or https://
+                          rule: self.matches('^https?://.+')
+                      prefix:
+                        default: ''
+                        description: Start of the names of all files, such as `clicks/`.
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: AWS region of the bucket.
+                        type: string
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
+                    required:
+                    - bucket
+                    type: object
                   stream:
                     description: |-
                       Name of the dead-letter stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the
@@ -109,14 +230,15 @@ spec:
                     x-kubernetes-validations:
                     - message: a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'
                       rule: self.matches('^[a-zA-Z0-9_.-]{1,128}$')
-                required:
-                - stream
                 type: object
+                x-kubernetes-validations:
+                - message: onFailure needs exactly one of stream and s3
+                  rule: has(self.stream) != has(self.s3)
               parallelism:
                 default: 1
                 description: |-
                   Number of batches of one shard that are processed at the same time. Records with the same partition key stay in order.
-                  More than 1 requires `to.function` or `to.http`.
+                  More than 1 requires `to.function`, `to.http` or `to.webhook`.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -169,6 +291,82 @@ spec:
                   alertmanager:
                     description: A Prometheus Alertmanager. Each record is an alert. Delivery is at least once.
                     properties:
+                      headers:
+                        description: More headers of each request.
+                        items:
+                          description: A header of each request.
+                          properties:
+                            name:
+                              description: Name of the header, such as `Authorization`.
+                              maxLength: 128
+                              type: string
+                              x-kubernetes-validations:
+                              - message: the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'
+                                rule: self.matches('^[a-zA-Z0-9_.-]+$')
+                            value:
+                              description: The value.
+                              type: string
+                            valueFrom:
+                              description: The entry of a Secret with the value.
+                              properties:
+                                key:
+                                  description: Key of the entry.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - key
+                              - name
+                              type: object
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-validations:
+                          - message: a header needs exactly one of value and valueFrom
+                            rule: has(self.value) != has(self.valueFrom)
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      resolveAfter:
+                        description: |-
+                          How long an alert without `endsAt` fires, such as `4h`. The pipe sends each alert once. Defaults to the `resolve_timeout` of
+                          the Alertmanager.
+                        maxLength: 8
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h'
+                          rule: self.matches('^[1-9][0-9]{0,3}(s|m|h|d)$')
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
                       url:
                         description: |-
                           URL of the Alertmanager, such as `http://alertmanager:9093`. Each record is a JSON object with `labels`, and optionally
@@ -539,6 +737,73 @@ spec:
                         - key
                         - name
                         type: object
+                      headers:
+                        description: More headers of each request.
+                        items:
+                          description: A header of each request.
+                          properties:
+                            name:
+                              description: Name of the header, such as `Authorization`.
+                              maxLength: 128
+                              type: string
+                              x-kubernetes-validations:
+                              - message: the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'
+                                rule: self.matches('^[a-zA-Z0-9_.-]+$')
+                            value:
+                              description: The value.
+                              type: string
+                            valueFrom:
+                              description: The entry of a Secret with the value.
+                              properties:
+                                key:
+                                  description: Key of the entry.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - key
+                              - name
+                              type: object
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-validations:
+                          - message: a header needs exactly one of value and valueFrom
+                            rule: has(self.value) != has(self.valueFrom)
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
                       url:
                         description: URL of the endpoint.
                         maxLength: 2048
@@ -579,6 +844,32 @@ spec:
                         x-kubernetes-validations:
                         - message: iceberg.table needs a namespace and a name, such as web.clicks
                           rule: self.matches('^[^.]+([.][^.]+)+$')
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
                     required:
                     - catalog
                     - table
@@ -586,11 +877,107 @@ spec:
                   opensearch:
                     description: An index in OpenSearch or Elasticsearch. Each record is a document with its own ID, so it is indexed exactly once.
                     properties:
+                      apiKey:
+                        description: An API key of Elasticsearch, in its encoded form.
+                        properties:
+                          key:
+                            description: Key of the entry.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      aws:
+                        description: Signs the requests with AWS Signature Version 4, for Amazon OpenSearch Service.
+                        properties:
+                          credentials:
+                            description: |-
+                              Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+                              identity of the workers.
+                            type: string
+                          region:
+                            description: AWS region of the domain or collection.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          service:
+                            default: es
+                            description: '`es` for a domain, or `aoss` for a serverless collection.'
+                            enum:
+                            - es
+                            - aoss
+                            type: string
+                        required:
+                        - region
+                        type: object
+                      headers:
+                        description: More headers of each request.
+                        items:
+                          description: A header of each request.
+                          properties:
+                            name:
+                              description: Name of the header, such as `Authorization`.
+                              maxLength: 128
+                              type: string
+                              x-kubernetes-validations:
+                              - message: the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'
+                                rule: self.matches('^[a-zA-Z0-9_.-]+$')
+                            value:
+                              description: The value.
+                              type: string
+                            valueFrom:
+                              description: The entry of a Secret with the value.
+                              properties:
+                                key:
+                                  description: Key of the entry.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - key
+                              - name
+                              type: object
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-validations:
+                          - message: a header needs exactly one of value and valueFrom
+                            rule: has(self.value) != has(self.valueFrom)
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
                       index:
                         description: Name of the index, alias or data stream.
                         maxLength: 255
                         minLength: 1
                         type: string
+                      indexDate:
+                        description: Appends a date to `index`, such as `logs-2026.01.31`.
+                        properties:
+                          field:
+                            description: The field with the event time, such as `order.createdAt`. Defaults to the arrival time of the record.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          format:
+                            default: '%Y.%m.%d'
+                            description: Format of the date in UTC, as for `strftime`.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                        type: object
                       password:
                         description: Password for basic authentication.
                         properties:
@@ -608,6 +995,58 @@ spec:
                         - key
                         - name
                         type: object
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
+                      upsert:
+                        description: Replaces and deletes documents by key. The key is the ID of the document. Without it, each record is a new document.
+                        properties:
+                          deleteWhen:
+                            description: 'Patterns as in `filter`, such as `{data: {op: [delete]}}`. A record that matches one of them deletes its key.'
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          key:
+                            description: |-
+                              The key: columns for PostgreSQL, and fields such as `order.id` for OpenSearch. Records with the same key need the same
+                              partition key, which keeps them in order.
+                            items:
+                              type: string
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-type: atomic
+                            x-kubernetes-validations:
+                            - message: upsert.key needs 1 to 16 names
+                              rule: size(self) >= 1
+                        required:
+                        - key
+                        type: object
                       url:
                         description: URL of the cluster, such as `https://opensearch:9200`.
                         maxLength: 2048
@@ -622,6 +1061,11 @@ spec:
                     - index
                     - url
                     type: object
+                    x-kubernetes-validations:
+                    - message: set at most one of username, apiKey and aws
+                      rule: '!(has(self.username) && has(self.apiKey)) && !(has(self.aws) && (has(self.username) || has(self.apiKey)))'
+                    - message: 'upsert and indexDate are mutually exclusive, because a key would be in several indexes: remove one'
+                      rule: '!(has(self.upsert) && has(self.indexDate))'
                   postgresql:
                     description: A table in PostgreSQL. Each record is written exactly once.
                     properties:
@@ -649,8 +1093,60 @@ spec:
                         maxLength: 127
                         minLength: 1
                         type: string
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
+                      upsert:
+                        description: Updates and deletes rows by key. The key columns need a primary key or a unique index. Without it, each record is inserted.
+                        properties:
+                          deleteWhen:
+                            description: 'Patterns as in `filter`, such as `{data: {op: [delete]}}`. A record that matches one of them deletes its key.'
+                            items:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          key:
+                            description: |-
+                              The key: columns for PostgreSQL, and fields such as `order.id` for OpenSearch. Records with the same key need the same
+                              partition key, which keeps them in order.
+                            items:
+                              type: string
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-type: atomic
+                            x-kubernetes-validations:
+                            - message: upsert.key needs 1 to 16 names
+                              rule: size(self) >= 1
+                        required:
+                        - key
+                        type: object
                       url:
-                        description: 'URL of the database: `postgresql://user@host:5432/database`.'
+                        description: 'URL of the database: `postgresql://user@host:5432/database`. It takes `sslmode` and other parameters of libpq.'
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -693,7 +1189,9 @@ spec:
                             minLength: 3
                             type: string
                           credentials:
-                            description: Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
+                            description: |-
+                              Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+                              identity of the workers.
                             type: string
                           endpoint:
                             description: URL of the store. Defaults to that of AWS.
@@ -710,6 +1208,32 @@ spec:
                             default: us-east-1
                             description: AWS region of the bucket.
                             type: string
+                          tls:
+                            description: A private CA and a client certificate.
+                            properties:
+                              ca:
+                                description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                                properties:
+                                  key:
+                                    description: Key of the entry.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                  name:
+                                    description: Name of the Secret.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - key
+                                - name
+                                type: object
+                              clientCertificate:
+                                description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            type: object
                         required:
                         - bucket
                         type: object
@@ -720,6 +1244,32 @@ spec:
                         maxLength: 127
                         minLength: 1
                         type: string
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
                       url:
                         description: 'URL of the database: `postgresql://user@host:5439/database`.'
                         maxLength: 2048
@@ -742,30 +1292,26 @@ spec:
                         type: string
                       columns:
                         additionalProperties:
-                          description: '`boolean`, `int`, `bigint`, `double`, `string`, `date` such as `2026-01-31`, or `timestamp` such as `2026-01-31T12:00:00Z`.'
-                          enum:
-                          - boolean
-                          - int
-                          - bigint
-                          - double
-                          - string
-                          - date
-                          - timestamp
+                          description: Type of a column, such as `bigint`, `decimal(10,2)` or `list<string>`.
+                          maxLength: 4096
+                          pattern: ^(boolean|int|bigint|float|double|string|binary|date|timestamp|decimal\(.+\)|(list|array|map|struct)<.+>)$
                           type: string
                         description: |-
-                          The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `double`,
-                          `string`, `date` and `timestamp`. Other fields are left out, and a record that does not fit is rejected. Without it, the columns
-                          follow from the records of each file.
+                          The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `float`,
+                          `double`, `decimal(10,2)`, `string`, `binary`, `date`, `timestamp`, `list<int>`, `map<string,int>` and
+                          `struct<a:int,b:string>`. A record that does not fit is rejected.
                         type: object
                       compression:
-                        description: 'Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines`, and to `Zstd` for `Parquet`.'
+                        description: 'Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines`, `Zstd` for `Parquet`, and `None` for `Raw`.'
                         enum:
                         - Gzip
                         - Zstd
                         - None
                         type: string
                       credentials:
-                        description: Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
+                        description: |-
+                          Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+                          identity of the workers.
                         type: string
                       endpoint:
                         description: URL of the store. Defaults to that of AWS.
@@ -777,21 +1323,45 @@ spec:
                       format:
                         default: JsonLines
                         description: |-
-                          Format of the files. `JsonLines`: each record is a line. `Parquet`: the fields of the records become columns, whose types
-                          follow from the records of each file.
+                          Format of the files. `JsonLines`: each document is a line. `Parquet`: the fields of the documents become columns. `Raw`:
+                          the bytes of the records, one after another.
                         enum:
                         - JsonLines
                         - Parquet
+                        - Raw
                         type: string
+                      inferColumns:
+                        description: |-
+                          Whether other fields become columns of Parquet files too. Each keeps the type that it has in the first file. Defaults to
+                          true without `columns`, and to false with it.
+                        type: boolean
                       partitionBy:
                         description: |-
-                          Fields of the records whose values become folders, such as `country=de/`. Without fields, the folders are the time of
-                          arrival in UTC: `year=2026/month=01/day=31/hour=12/`.
+                          Paths of fields, or columns of `mapping`, whose values become folders, such as `country=de/`. Without this and
+                          `partitionByTime`, the folders are the time of arrival in UTC: `year=2026/month=01/day=31/hour=12/`.
                         items:
                           type: string
                         maxItems: 8
                         type: array
                         x-kubernetes-list-type: atomic
+                      partitionByTime:
+                        description: Folders by time, within those of `partitionBy`.
+                        properties:
+                          field:
+                            description: Path of the field with the event time, or a column of `mapping`. Defaults to the time of arrival.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          period:
+                            default: Hour
+                            description: 'The innermost folder: `Year`, `Month`, `Day` or `Hour`.'
+                            enum:
+                            - Year
+                            - Month
+                            - Day
+                            - Hour
+                            type: string
+                        type: object
                       prefix:
                         default: ''
                         description: Start of the names of all files, such as `clicks/`.
@@ -800,17 +1370,101 @@ spec:
                         default: us-east-1
                         description: AWS region of the bucket.
                         type: string
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
                     required:
                     - bucket
                     type: object
                     x-kubernetes-validations:
                     - message: 'columns requires format Parquet: set the format, or remove it'
                       rule: '!has(self.columns) || self.format == ''Parquet'''
+                  sns:
+                    description: A topic of Amazon SNS. Each record is a message. Delivery is at least once.
+                    properties:
+                      credentials:
+                        description: |-
+                          Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+                          identity of the workers.
+                        type: string
+                      endpoint:
+                        description: URL of the SNS API. Defaults to that of AWS in the region of the topic.
+                        maxLength: 2048
+                        type: string
+                        x-kubernetes-validations:
+                        - message: a URL must start with http:// or https://
+                          rule: self.matches('^https?://.+')
+                      subject:
+                        description: Subject of the messages, for subscriptions by email.
+                        maxLength: 99
+                        minLength: 1
+                        type: string
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
+                      topicArn:
+                        description: ARN of the topic, such as `arn:aws:sns:eu-central-1:123456789012:alerts`.
+                        maxLength: 512
+                        type: string
+                        x-kubernetes-validations:
+                        - message: topicArn must look like arn:aws:sns:eu-central-1:123456789012:alerts
+                          rule: self.matches('^arn:[a-z-]+:sns:[a-z0-9-]+:[0-9]+:[^:]+$')
+                    required:
+                    - topicArn
+                    type: object
                   stream:
                     description: Another stream, here, on another server or on AWS. Delivery is at least once.
                     properties:
                       credentials:
-                        description: Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Required with `endpoint`.
+                        description: |-
+                          Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`, for `endpoint`.
+                          Defaults to the AWS identity of the workers.
                         type: string
                       endpoint:
                         description: |-
@@ -831,9 +1485,133 @@ spec:
                       region:
                         description: AWS region of the stream. Defaults to that of the pipe.
                         type: string
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
                     required:
                     - name
                     type: object
+                  webhook:
+                    description: An HTTP endpoint that gets one request for each record, with its data as the body. Delivery is at least once.
+                    properties:
+                      headers:
+                        description: More headers of each request.
+                        items:
+                          description: A header of each request.
+                          properties:
+                            name:
+                              description: Name of the header, such as `Authorization`.
+                              maxLength: 128
+                              type: string
+                              x-kubernetes-validations:
+                              - message: the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'
+                                rule: self.matches('^[a-zA-Z0-9_.-]+$')
+                            value:
+                              description: The value.
+                              type: string
+                            valueFrom:
+                              description: The entry of a Secret with the value.
+                              properties:
+                                key:
+                                  description: Key of the entry.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - key
+                              - name
+                              type: object
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-validations:
+                          - message: a header needs exactly one of value and valueFrom
+                            rule: has(self.value) != has(self.valueFrom)
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
+                      url:
+                        description: URL of the endpoint.
+                        maxLength: 2048
+                        type: string
+                        x-kubernetes-validations:
+                        - message: a URL must start with http:// or https://
+                          rule: self.matches('^https?://.+')
+                      urlFrom:
+                        description: The entry of a Secret with the URL, if the URL contains a token.
+                        properties:
+                          key:
+                            description: Key of the entry.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a webhook needs exactly one of url and urlFrom
+                      rule: has(self.url) != has(self.urlFrom)
                 type: object
               transform:
                 description: |-
@@ -1180,10 +1958,16 @@ spec:
             - to
             type: object
             x-kubernetes-validations:
-            - message: 'parallelism above 1 requires to.function or to.http: remove it'
-              rule: self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift))
+            - message: 'parallelism above 1 requires to.function, to.http or to.webhook: remove it'
+              rule: self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))
             - message: 'transform and to.function are mutually exclusive: let the function change the records itself'
-              rule: '!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)'
+              rule: '!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)'
+            - message: 'functions and streams get records unchanged: remove decode'
+              rule: '!has(self.decode) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)'
+            - message: 'mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it'
+              rule: '!has(self.mapping) || has(self.to.s3) && self.to.s3.format != ''Raw'' || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)'
+            - message: 'onFailure.stream must not be the stream that the pipe reads: name another stream'
+              rule: '!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream'
           status:
             description: Observed state of the pipe.
             properties:

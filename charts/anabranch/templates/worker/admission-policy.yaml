@@ -46,10 +46,19 @@ spec:
       expression: variables.code.?envFrom.orValue([])
     - name: volumes
       expression: variables.pod.?volumes.orValue([])
+    # Everything that can have `credentials` and `tls`.
+    - name: connections
+      expression: >-
+        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+    # The same fields as `DesiredPipe::secret_names`, and those of the function.
     - name: secrets
       expression: >-
-        [variables.target.?credentials, variables.target.?staging.credentials, variables.target.?password.name, variables.target.?accessKey.name]
+        [variables.target.?password.name, variables.target.?accessKey.name, variables.target.?apiKey.name, variables.target.?urlFrom.name]
         .map(it, string(it.orValue('')))
+        + variables.connections.map(it, string(it.?credentials.orValue('')))
+        + variables.connections.map(it, string(it.?tls.ca.name.orValue('')))
+        + variables.connections.map(it, string(it.?tls.clientCertificate.orValue('')))
+        + variables.target.?headers.orValue([]).map(it, string(it.?valueFrom.name.orValue('')))
         + variables.env.map(it, string(it.?valueFrom.secretKeyRef.name.orValue('')))
         + variables.envFrom.map(it, string(it.?secretRef.name.orValue('')))
         + variables.volumes.map(it, string(it.?secret.secretName.orValue('')))
@@ -93,7 +102,7 @@ spec:
         'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
     - reason: Forbidden
       expression: >-
-        !has(variables.spec.onFailure) || variables.readsAllSecrets
+        !variables.spec.?onFailure.stream.hasValue() || variables.readsAllSecrets
         || {{ $records }}.name(variables.spec.onFailure.stream).check('create').allowed()
       messageExpression: >-
         'the pipe writes to the stream ' + string(variables.spec.onFailure.stream) + ': you need `create` on datastreams/records with this name'

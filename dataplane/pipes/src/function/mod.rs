@@ -16,7 +16,7 @@ pub(crate) use event::{
     EVENT_BYTES_MAX, ItemFailures, WindowBounds, WindowCall, encoded_bytes, function_arn,
     item_failures, kinesis_event, kinesis_record_bytes,
 };
-pub(crate) use host::{FUNCTION_ERROR, INSTANCE, PATIENCE};
+pub(crate) use host::{FUNCTION_ERROR, INSTANCE, QUEUE_WAIT};
 pub use host::{FunctionHost, FunctionSettings, Runtimes};
 pub(crate) use pods::Pods;
 pub use scale::FunctionScaler;

@@ -7,14 +7,14 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// What one try without patience costs. It needs a new connection if it fails.
+/// What one try that does not wait costs. It needs a new connection if it fails.
 const TRY_COST: Duration = Duration::from_millis(25);
 /// A try costs that again for each such part of its event, which it sends in vain.
 const TRY_BYTES: usize = 256 << 10;
 /// How much cost can be spent at once.
 const BURST: Duration = Duration::from_secs(1);
 /// How long a call waits at a busy pod when the tries are used up.
-const PATIENCE: Duration = Duration::from_millis(100);
+const WAIT_MAX: Duration = Duration::from_millis(100);
 /// How long a pod counts after the time in which it must have answered a call.
 const FORGET_AFTER: Duration = Duration::from_mins(1);
 /// Twice the largest `scale.max`.
@@ -66,17 +66,17 @@ impl Pods {
     }
 
     /// How long the next try may wait at a busy pod. Zero if it may look for another one at once.
-    pub(crate) fn patience(&self, event_bytes: usize, now: Instant) -> Duration {
+    pub(crate) fn wait_max(&self, event_bytes: usize, now: Instant) -> Duration {
         if self.paid_at <= now + BURST {
             Duration::ZERO
         } else {
-            PATIENCE.max(cost(event_bytes) * 2)
+            WAIT_MAX.max(cost(event_bytes) * 2)
         }
     }
 
     /// After this time without a response, a pod has taken the call.
-    pub(crate) fn taken_after(patience: Duration, event_bytes: usize) -> Duration {
-        patience + PATIENCE + cost(event_bytes)
+    pub(crate) fn taken_after(wait_max: Duration, event_bytes: usize) -> Duration {
+        wait_max + WAIT_MAX + cost(event_bytes)
     }
 
     /// A call has left its pod for a new connection.
@@ -123,7 +123,7 @@ mod tests {
             let start = Instant::now();
             let (mut pods, mut now, mut tries) = (Pods::new(TIMEOUT, start), start, 0);
             while now < start + Duration::from_secs(10) {
-                now += pods.patience(event_bytes, now);
+                now += pods.wait_max(event_bytes, now);
                 pods.moved(event_bytes, now);
                 tries += 1;
             }

@@ -17,7 +17,7 @@ use super::{Capabilities, DeliveryError, Rejection, Target, Unit, describe, shor
 use crate::batch::{Batch, Source, UserRecord};
 use crate::environment::Environment;
 use crate::function::{
-    EVENT_BYTES_MAX, FUNCTION_ERROR, INSTANCE, ItemFailures, PATIENCE, Pods, error_text,
+    EVENT_BYTES_MAX, FUNCTION_ERROR, INSTANCE, ItemFailures, Pods, QUEUE_WAIT, error_text,
     function_arn, item_failures, kinesis_event, kinesis_record_bytes,
 };
 
@@ -129,16 +129,16 @@ impl FunctionTarget {
         let turn = turn.ok().and_then(Result::ok).ok_or_else(busy)?;
         loop {
             let sent = Instant::now();
-            let (patience, is_limited) = {
+            let (wait_max, is_limited) = {
                 let (pods, _) = &*self.lock();
-                (pods.patience(event.len(), sent), pods.has_sidecars())
+                (pods.wait_max(event.len(), sent), pods.has_sidecars())
             };
             // Without a sidecar, the call waits behind the others.
-            let queue = if is_limited { patience } else { QUEUE_TIMEOUT };
+            let queue = if is_limited { wait_max } else { QUEUE_TIMEOUT };
             let request = self.request(url, &event, queue + self.timeout + SIDECAR_TIME);
-            let request = request.header(PATIENCE, patience.as_millis().to_string());
+            let request = request.header(QUEUE_WAIT, wait_max.as_millis().to_string());
             let mut receiving = pin!(receive(request));
-            let taken_after = Pods::taken_after(patience, event.len());
+            let taken_after = Pods::taken_after(wait_max, event.len());
             let response = if let Ok(response) = timeout(taken_after, &mut receiving).await {
                 response
             } else {
@@ -157,7 +157,7 @@ impl FunctionTarget {
                 return Ok(response);
             }
             // A pod whose queue is full does not wait.
-            sleep(patience.saturating_sub(sent.elapsed())).await;
+            sleep(wait_max.saturating_sub(sent.elapsed())).await;
             self.lock().0.moved(event.len(), Instant::now());
             if Instant::now() > until {
                 return Err(busy());
@@ -191,7 +191,7 @@ impl FunctionTarget {
         let mut request = self.request(url, &event, self.timeout);
         {
             let ((pods, _), now) = (&mut *self.lock(), Instant::now());
-            if pods.patience(0, now).is_zero() {
+            if pods.wait_max(0, now).is_zero() {
                 pods.moved(0, now);
                 request = request.header("connection", "close");
             }

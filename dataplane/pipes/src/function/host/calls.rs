@@ -42,7 +42,7 @@ pub(super) struct Call {
     pub(super) function_arn: String,
     pub(super) event: Bytes,
     /// How long the caller waits for other calls before it tries another pod.
-    pub(super) patience: Option<Duration>,
+    pub(super) wait_max: Option<Duration>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -262,9 +262,9 @@ impl Calls {
     fn end_of_wait(&self, index: usize, is_held: bool) -> Option<(Instant, bool)> {
         let Waiting { call, since, .. } = &self.waiting[index];
         let is_working = is_held || !self.running.is_empty();
-        let patience = call.patience.filter(|_| self.runtimes == Runtimes::One);
-        match patience {
-            Some(patience) if is_working || index > 0 => Some((*since + patience, true)),
+        let wait_max = call.wait_max.filter(|_| self.runtimes == Runtimes::One);
+        match wait_max {
+            Some(wait_max) if is_working || index > 0 => Some((*since + wait_max, true)),
             _ if is_working => None,
             _ => Some((self.idle_since.max(*since) + RUNTIME_WAIT, false)),
         }

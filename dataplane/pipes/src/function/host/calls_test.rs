@@ -14,12 +14,12 @@ impl Case {
         Self { calls, now }
     }
 
-    fn submit(&mut self, id: &str, patience: Option<Duration>) -> oneshot::Receiver<Outcome> {
+    fn submit(&mut self, id: &str, wait_max: Option<Duration>) -> oneshot::Receiver<Outcome> {
         let call = Call {
             id: id.to_owned(),
             function_arn: String::new(),
             event: Bytes::new(),
-            patience,
+            wait_max,
         };
         self.calls.submit(call, self.now)
     }
@@ -135,14 +135,14 @@ fn a_closed_connection_proves_nothing_about_processes_that_reconnect() {
 }
 
 #[test]
-fn a_busy_pod_returns_calls_after_their_patience_and_when_too_many_wait() {
+fn a_busy_pod_returns_calls_after_their_wait_and_when_too_many_wait() {
     let (mut case, runtime) = (Case::new(Runtimes::One), Connection::default());
     let _running = case.submit("a", Some(Duration::ZERO));
     case.calls.end_waits(false, case.now);
     assert!(case.ask(&runtime).is_some(), "a free pod takes any call");
-    let patience = Duration::from_millis(250);
-    let mut caller = case.submit("b", Some(patience));
-    assert_eq!(case.wait(), patience);
+    let wait_max = Duration::from_millis(250);
+    let mut caller = case.submit("b", Some(wait_max));
+    assert_eq!(case.wait(), wait_max);
     assert_eq!(caller.try_recv(), Ok(Outcome::Busy));
     let _waiting: Vec<_> = (0..WAITING_MAX).map(|_| case.submit("c", None)).collect();
     assert_eq!(case.submit("d", None).try_recv(), Ok(Outcome::Busy));

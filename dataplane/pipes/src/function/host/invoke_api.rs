@@ -19,7 +19,7 @@ use super::{FunctionHost, FunctionSettings, Runtimes, json_response, random_uuid
 /// The response header that marks an error of the function.
 pub(crate) const FUNCTION_ERROR: &str = "x-amz-function-error";
 /// The request header with the milliseconds for which a call may wait for others. Then the response is 429.
-pub(crate) const PATIENCE: &str = "anabranch-patience";
+pub(crate) const QUEUE_WAIT: &str = "anabranch-queue-wait";
 /// The response header that names the pod.
 pub(crate) const INSTANCE: &str = "anabranch-instance";
 /// A record of 10 MiB in Base64, with the state of a window. Events of several records have at most 6 MiB.
@@ -44,13 +44,13 @@ async fn invoke(
         Ok(event) => event,
         Err(error) => return not_called(StatusCode::PAYLOAD_TOO_LARGE, &error.to_string()),
     };
-    let patience = headers.get(PATIENCE).and_then(|it| it.to_str().ok());
-    let patience = patience.and_then(|millis| millis.parse::<u32>().ok());
+    let wait_max = headers.get(QUEUE_WAIT).and_then(|it| it.to_str().ok());
+    let wait_max = wait_max.and_then(|millis| millis.parse::<u32>().ok());
     let call = Call {
         id: random_uuid(),
         function_arn: function_arn(name, &host.settings),
         event,
-        patience: patience.map(|millis| Duration::from_millis(millis.into())),
+        wait_max: wait_max.map(|millis| Duration::from_millis(millis.into())),
     };
     let outcome = host.update(|state, now| state.calls.submit(call, now));
     let mut response = match outcome.await {

@@ -25,7 +25,7 @@ use tracing::{Instrument as _, info_span};
 pub use calls::Runtimes;
 use calls::{Calls, Connection};
 use extensions::Extensions;
-pub(crate) use invoke_api::{FUNCTION_ERROR, INSTANCE, PATIENCE};
+pub(crate) use invoke_api::{FUNCTION_ERROR, INSTANCE, QUEUE_WAIT};
 
 #[derive(Clone, Debug)]
 pub struct FunctionSettings {

@@ -15,7 +15,7 @@ from pathlib import Path
 SSL_REQUEST = 80877103
 COPY = re.compile(
     rb"COPY (?P<table>\S+) FROM 's3://(?P<path>[^']+)' IAM_ROLE 'arn:aws:iam::1:role/load' REGION 'us-east-1' "
-    rb"FORMAT JSON 'auto' GZIP TIMEFORMAT 'auto'\0"
+    rb"FORMAT JSON 'auto ignorecase' GZIP DATEFORMAT 'auto' TIMEFORMAT 'auto'\0"
 )
 
 
@@ -51,7 +51,7 @@ class Redshift:
                 server.sendall(kind + struct.pack("!I", len(body) + 4) + body)
 
     def insert(self, table: str, path: str) -> bytes:
-        lines = gzip.decompress((self.files / path).read_bytes()).decode().splitlines()
+        lines = gzip.decompress((self.files / path).read_bytes()).decode().split("\n")[:-1]
         rows = f"[{','.join(lines)}]".replace("'", "''")
         return f"INSERT INTO {table} SELECT * FROM json_populate_recordset(NULL::{table}, '{rows}')\0".encode()
 

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import json
 import re
+import uuid
 from collections.abc import Iterator
+from pipes.deliveries import Delivery
 from pipes.programs import IcebergCatalog, Store, wait_until_stable
 
 import pytest
 from pyiceberg.partitioning import PartitionField, PartitionSpec
 from pyiceberg.schema import Schema
 from pyiceberg.transforms import IdentityTransform
-from pyiceberg.types import LongType, NestedField, StringType, TimestamptzType
+from pyiceberg.types import BinaryType, IntegerType, LongType, NestedField, StringType, TimestamptzType, UUIDType
 
 from harness.kinesis import eventually
 
@@ -85,3 +87,33 @@ def test_a_missing_table_is_named(kinesis, make_stream, start_pipe, catalog):
     stream = make_stream()
     process = start_pipe(pipe(catalog, stream, "web.missing"))
     process.wait_for("the table web.missing does not exist: create it")
+
+
+@pytest.mark.nightly
+def test_any_partition_value_can_be_scanned(kinesis, make_stream, start_pipe, catalog):
+    delivery = Delivery(kinesis, make_stream, start_pipe)
+    catalog.create("web.zones", SCHEMA, partition_spec=BY_KIND)
+    kinds = ["Europe/Berlin", "München", "12:00", "a@b c", "100%", "..", "", None, "x" * 1100]
+    delivery.put({"id": number, "kind": kind} for number, kind in enumerate(kinds))
+    delivery.start({"iceberg": {"catalog": catalog.url, "table": "web.zones"}})
+    rows = delivery.wait(lambda: catalog.rows("web.zones"), len(kinds))
+    assert [row["kind"] for row in sorted(rows, key=lambda row: row["id"])] == kinds
+
+
+@pytest.mark.nightly
+def test_new_and_widened_columns_are_noticed(kinesis, make_stream, start_pipe, catalog):
+    delivery, key = Delivery(kinesis, make_stream, start_pipe), uuid.uuid4()
+    columns = NestedField(1, "n", IntegerType()), NestedField(2, "key", UUIDType()), NestedField(3, "bytes", BinaryType())
+    catalog.create("web.changing", Schema(*columns))
+    delivery.put([{"n": 1, "key": str(key), "bytes": "/wA="}])
+    delivery.start({"iceberg": {"catalog": catalog.url, "table": "web.changing"}})
+    read = lambda: sorted(catalog.rows("web.changing"), key=lambda row: row["n"])  # noqa: E731
+    assert delivery.wait(read, 1) == [{"n": 1, "key": key, "bytes": b"\xff\x00"}]
+    with catalog.client.load_table("web.changing").update_schema() as update:
+        update.add_column("added", IntegerType())
+    delivery.put([{"n": 2, "added": "misfit"}, {"n": 3, "added": 3}])
+    delivery.wait(read, 3)
+    with catalog.client.load_table("web.changing").update_schema() as update:
+        update.update_column("n", LongType())
+    delivery.put([{"n": 2**40}])
+    assert [(row["n"], row["added"]) for row in delivery.wait(read, 4)] == [(1, None), (3, 3), (2**40, None)]

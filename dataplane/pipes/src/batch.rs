@@ -49,6 +49,8 @@ pub(crate) struct UserRecord {
     /// A member of an aggregate has its own.
     pub partition_key: Option<Text>,
     pub data: Blob,
+    /// Whether decoding has changed the data, which release 743f1a3 then could not read as JSON.
+    pub is_decoded: bool,
     /// What `Target::check` made of the data, so that it is parsed once.
     pub prepared: Option<Prepared>,
     /// The structure of `data`, once something has read it as JSON. Other data needs a new one.
@@ -76,6 +78,7 @@ impl UserRecord {
             approximate_arrival_timestamp: record.approximate_arrival_timestamp,
             partition_key: record.partition_key,
             data: record.data,
+            is_decoded: false,
             prepared: None,
             parsed: Parsed::default(),
         }

@@ -14,7 +14,7 @@ pub(super) fn split(data: &Bytes, mut add: impl FnMut(Bytes)) -> Result<(), Reco
     let whole = without_mark(data);
     let may_have_several = starts_object(whole) && has_boundary(whole);
     let several = may_have_several.then(|| objects(whole).or_else(|| lines(whole)));
-    match several.flatten() {
+    match several.flatten().filter(|parts| parts.len() > 1) {
         Some(parts) if parts.len() > DOCUMENTS_MAX => {
             return Err(RecordError::TooManyDocuments(DOCUMENTS_MAX));
         }

@@ -56,6 +56,7 @@ impl Intake {
         let data = std::mem::take(&mut whole.data);
         let mut decoded_bytes = 0;
         let mut add = |data: Blob, key: Option<&str>| {
+            let length = data.len();
             let documents = if decoded_bytes > AGGREGATE_MIB_MAX << 20 {
                 let error = RecordError::TooLarge(AGGREGATE_MIB_MAX);
                 vec![(data, Some(error.to_string()))]
@@ -68,6 +69,7 @@ impl Intake {
                     part,
                     kept_before: kept,
                     is_last: false,
+                    is_decoded: data.len() != length,
                     partition_key: key.map(Text::from).or_else(|| whole.partition_key.clone()),
                     ..with_data(&whole, data)
                 };
@@ -96,6 +98,7 @@ impl Intake {
         if self.keeps_records {
             return vec![with_data(record, data).into()];
         }
+        let length = data.len();
         let documents = documents(&self.after_transform, data);
         let count = documents.len();
         let pieces = documents.into_iter().zip(0..).enumerate();
@@ -103,6 +106,7 @@ impl Intake {
             record: UserRecord {
                 piece,
                 is_last: record.is_last && index + 1 == count,
+                is_decoded: data.len() != length,
                 ..with_data(record, data)
             },
             error,

@@ -85,6 +85,8 @@ impl Bucket {
                 Ok(_) => return Ok(()),
                 // A pipe needs only the permission to write.
                 Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => {}
+                // A store that only takes uploads. The library has no type for this status.
+                Err(error) if error.to_string().contains("501 Not Implemented") => {}
                 Err(error) => return Err(s3_failure(&error)),
             }
         }

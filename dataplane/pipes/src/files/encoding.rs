@@ -9,6 +9,7 @@ use flate2::write::GzEncoder;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{GzipLevel, ZstdLevel};
 use parquet::file::properties::WriterProperties;
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::rows::{EncodeError, Table, chunks};
@@ -24,6 +25,16 @@ pub(super) enum Content {
     /// A line with the values of a table's columns.
     Rows(Arc<Mapper>),
     Parquet(Arc<Table>),
+}
+
+impl Content {
+    /// The number of columns.
+    pub(super) fn width(&self) -> usize {
+        match self {
+            Self::Parquet(table) => table.width(),
+            _ => 1,
+        }
+    }
 }
 
 /// The end of the file name.
@@ -82,12 +93,11 @@ pub(super) async fn encode(
     compression: Compression,
     records: &[&UserRecord],
 ) -> Result<Vec<u8>, EncodeError> {
+    /// An encoder needs several times the memory of its records, so the pipes of a process take turns.
+    static TURNS: Semaphore = Semaphore::const_new(2);
+    let _turn = TURNS.acquire().await;
     let mut encoder = Encoder::new(content, compression)?;
-    let width = match content {
-        Content::Parquet(table) => table.width(),
-        _ => 1,
-    };
-    for chunk in chunks(records, width) {
+    for chunk in chunks(records, content.width()) {
         let chunk: Vec<UserRecord> = chunk.iter().copied().cloned().collect();
         encoder = spawn_blocking(move || encoder.add(&chunk).map(|()| encoder)).await??;
     }

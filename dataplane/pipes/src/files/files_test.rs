@@ -142,6 +142,7 @@ fn fuzz_admitted_records_fit_their_file() {
                     );
                 }
             }
+            inference.fix(true)
         },
     );
 }

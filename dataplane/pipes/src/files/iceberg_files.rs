@@ -18,7 +18,7 @@ use iceberg::writer::{IcebergWriter as _, IcebergWriterBuilder as _};
 use iceberg::{Error, ErrorKind, Result};
 use tokio::task::yield_now;
 
-use super::CONCURRENCY;
+use super::concurrency;
 use super::encoding::parquet_properties;
 use super::rows::{Table, chunks};
 use crate::batch::UserRecord;
@@ -67,7 +67,10 @@ pub(super) async fn write(
         };
         write.boxed()
     });
-    files.buffer_unordered(CONCURRENCY).try_concat().await
+    files
+        .buffer_unordered(concurrency(columns.width()))
+        .try_concat()
+        .await
 }
 
 /// The records by the values of their partition.

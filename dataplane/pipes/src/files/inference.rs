@@ -12,7 +12,7 @@ use crate::decode::RecordError;
 use crate::json::{Kind, Node, Number};
 use crate::mapping::{Column, Columns, DataType, misfit};
 
-/// With the nested ones. A Parquet writer takes about 100 kB for each.
+/// With the nested ones. Each takes memory in a Parquet writer.
 const COLUMNS_MAX: usize = 1_000;
 /// The names are stored in the state of the pipe. A long one counts as several columns.
 const NAME_BYTES_PER_COLUMN: usize = 64;

@@ -32,5 +32,8 @@ const CAPABILITIES: Capabilities = Capabilities {
     timeout: Duration::from_hours(1),
     ..Capabilities::DEFAULT
 };
-/// Files that are encoded and sent at the same time.
-const CONCURRENCY: usize = 4;
+
+/// How many files are encoded and sent at the same time. A Parquet writer takes about 70 kB for each of `width` columns.
+fn concurrency(width: usize) -> usize {
+    (400 / width.max(1)).clamp(1, 4)
+}

@@ -98,7 +98,8 @@ impl Partitioner {
         if self.fields.is_empty() {
             return Ok(self.folder(&self.partition(record)?));
         }
-        let data: Value = serde_json::from_slice(record.data.as_ref()).unwrap_or_default();
+        let data = (!record.is_decoded).then(|| serde_json::from_slice(record.data.as_ref()));
+        let data: Value = data.and_then(Result::ok).unwrap_or_default();
         let mut folder = String::new();
         for (name, _) in &self.fields {
             let value = match &data[name] {

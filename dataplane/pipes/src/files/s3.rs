@@ -1,6 +1,6 @@
 //! Files in Amazon S3 and stores with its API. A batch becomes one file in each folder.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
@@ -13,7 +13,7 @@ use super::bucket::Bucket;
 use super::encoding::{Content, line};
 use super::parquet_columns::ParquetColumns;
 use super::partition::Partitioner;
-use super::{CAPABILITIES, CONCURRENCY};
+use super::{CAPABILITIES, concurrency};
 use crate::batch::{Batch, Origin, UserRecord};
 use crate::connection::Connector;
 use crate::decode::RecordError;
@@ -83,7 +83,7 @@ impl S3Files {
 fn group<K: Ord>(
     records: &[UserRecord],
     key: impl Fn(&UserRecord) -> Result<K, RecordError>,
-) -> Result<std::collections::btree_map::IntoIter<K, Vec<&UserRecord>>, DeliveryError> {
+) -> Result<btree_map::IntoIter<K, Vec<&UserRecord>>, DeliveryError> {
     let mut groups = BTreeMap::<K, Vec<_>>::new();
     for (offset, record) in records.iter().enumerate() {
         let key = key(record).map_err(|error| DeliveryError::found(offset, error))?;
@@ -121,7 +121,9 @@ impl Target for S3Files {
                 .put(path, &content, records, batch.origin)
                 .boxed()
         });
-        puts.buffer_unordered(CONCURRENCY).try_collect().await
+        puts.buffer_unordered(concurrency(content.width()))
+            .try_collect()
+            .await
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {

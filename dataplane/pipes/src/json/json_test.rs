@@ -40,12 +40,13 @@ fn fuzz_json_against_serde() {
             let is_json = text.is_some_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
             let tape = Tape::parse(input);
             assert_eq!(tape.is_ok(), is_json);
-            if let (Ok(tape), Ok(expected)) = (tape, serde_json::from_slice::<Value>(input)) {
+            if let (Ok(tape), Ok(expected)) = (&tape, serde_json::from_slice::<Value>(input)) {
                 let root = tape.root(input);
                 assert_eq!(value(root).as_ref(), Some(&expected));
                 assert!(!root.line().contains(['\n', '\r']));
                 assert_eq!(serde_json::from_str(&root.line()).ok(), Some(expected));
             }
+            tape.map(drop)
         },
     );
 }

@@ -1,6 +1,7 @@
 //! Converts a value to the type of its column, without changing it.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 
 use anabranch_crds::pipe::BinaryEncoding;
 use base64_simd::STANDARD;
@@ -128,7 +129,11 @@ impl<'a> Converter<'a> {
                 values.collect::<Result<_, _>>().map(Value::List)
             }
             DataType::Map(entry) => {
-                let entries = node.fields().map(|(key, value)| {
+                // Readers reject a file with a repeated key. The last value counts, as for a column.
+                let last: HashMap<_, _> = node.fields().map(|(key, _)| key).zip(0..).collect();
+                let entries = node.fields().zip(0_usize..);
+                let entries = entries.filter(|((key, _), index)| last.get(key) == Some(index));
+                let entries = entries.map(|((key, value), _)| {
                     let key = self.convert(&entry[0], Found::Text(key), Notation::default())?;
                     Ok([key, self.convert(&entry[1], Found::Node(value), notation)?])
                 });

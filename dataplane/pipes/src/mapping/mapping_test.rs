@@ -73,7 +73,7 @@ fn a_value_arrives_unchanged_or_is_rejected() {
         list<int> | [1,null] | [1,null]
         list<int> | [1.5] | -
         list<int> | 1 | -
-        map<string,int> | {"a":1} | {"a":1}
+        map<string,int> | {"a":1,"b":2,"a":3} | {"b":2,"a":3}
         struct<a:int,b:date> | {"A":1} | {"a":1}
     "#;
     assert_table(table, |kind| for_files(kind, &json!({})));

@@ -23,7 +23,7 @@ use crate::state::{COLUMNS, PipeState};
 use crate::targets::{self, DeliveryError, ShardStates, Target, Transform, Transformed};
 
 /// How long the function of a transformation may take to start.
-const FUNCTION_PATIENCE: Duration = Duration::from_mins(15);
+const FUNCTION_START_TIMEOUT: Duration = Duration::from_mins(15);
 /// The pause before a function that does not run yet is called again.
 const BACKOFF: Duration = Duration::from_millis(500);
 
@@ -195,7 +195,7 @@ impl PipePreview {
         });
         let records = records.collect::<Result<Vec<_>, _>>()?;
         let batch = Batch::of(&self.source, &records);
-        let deadline = Instant::now() + FUNCTION_PATIENCE;
+        let deadline = Instant::now() + FUNCTION_START_TIMEOUT;
         let results = loop {
             match transform.transform(&batch).await {
                 // The user may start it now.

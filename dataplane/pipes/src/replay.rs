@@ -20,7 +20,7 @@ const RECORDS_MAX: usize = 500;
 const BYTES_MAX: usize = 4 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a stream may take no record.
-const PUT_PATIENCE: Duration = Duration::from_secs(30);
+const PUT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the command waits for the result of a pipe.
 const RESULT_TIMEOUT: Duration = Duration::from_hours(1);
 
@@ -69,7 +69,7 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
             Ok(()) => count,
             Err(DeliveryError::TargetAfter(done @ 1.., _)) => done.min(count),
             Err(DeliveryError::Target(_) | DeliveryError::TargetAfter(..))
-                if progressed.elapsed() < PUT_PATIENCE =>
+                if progressed.elapsed() < PUT_TIMEOUT =>
             {
                 sleep(POLL_INTERVAL).await;
                 continue;

@@ -64,7 +64,9 @@ pub(super) fn run(args: WorkerArgs) -> Result<Outcome, Failure> {
         shutdown_grace: args.process.shutdown_grace,
     };
     let threads = args.process.worker_threads;
-    standalone::block_on(threads, crate::cluster::run_worker(options))
+    // Unlike a server, a worker gives freed memory back: its budget counts only what is in use.
+    standalone::runtime(threads)?.block_on(crate::cluster::run_worker(options))?;
+    Ok(Outcome::Done)
 }
 
 /// Pass events from a pipe to the function in the same pod

@@ -52,6 +52,7 @@ pub(super) struct RunningServer {
     update_pipe_metrics: Arc<OnceLock<pipe_metrics::Update>>,
     /// Cancelled first, because pipes are clients of this server.
     stop_pipes: CancellationToken,
+    pipe_tasks: TaskTracker,
     /// Cancelled next, to stop accepting requests.
     stop_requests: CancellationToken,
     /// Cancelled after all requests have finished.
@@ -112,6 +113,7 @@ impl RunningServer {
             lags: Arc::default(),
             update_pipe_metrics: Arc::default(),
             stop_pipes: CancellationToken::new(),
+            pipe_tasks: TaskTracker::new(),
             stop_requests,
             stop_background,
         };
@@ -229,7 +231,8 @@ impl RunningServer {
             runtime_api: options.runtime_api,
             group: "standalone".to_owned(),
         };
-        let running = pipes.start(&self.tasks, self.stop_pipes.clone()).await?;
+        let starting = pipes.start(&self.pipe_tasks, self.stop_pipes.clone());
+        let running = starting.await?;
         let reports = Arc::clone(&running.reports);
         let update = pipe_metrics::register(registry, Arc::clone(&reports))?;
         self.update_pipe_metrics.get_or_init(|| update);
@@ -359,6 +362,12 @@ impl RunningServer {
     /// Stops accepting requests, finishes those in flight, then stops the background tasks and the shards.
     pub(super) async fn stop(self, components: &Components, grace: Duration) {
         self.stop_pipes.cancel();
+        self.pipe_tasks.close();
+        // They store their positions and release their leases with requests.
+        let pipes = tokio::time::timeout(grace, self.pipe_tasks.wait());
+        if pipes.await.is_err() {
+            warn!("stopped before all batches of the pipes were finished: they are sent again");
+        }
         self.stop_requests.cancel();
         self.connections.drain(grace).await;
         self.stop_background.cancel();

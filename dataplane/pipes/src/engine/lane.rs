@@ -199,6 +199,9 @@ impl Lane {
             let mut part = match step {
                 Step::GiveUp(part, reason) => {
                     run.give_up(self.place, &part, reason, stage).await?;
+                    if is_in_order {
+                        self.pass(&part.records, &steps);
+                    }
                     backoff = Backoff::default();
                     continue;
                 }
@@ -245,6 +248,22 @@ impl Lane {
         }
         self.close_plan();
         Ok(())
+    }
+
+    /// Keeps records that were given up out of the batch that a later worker resumes. It would be halved in other places.
+    fn pass(&self, given_up: &[UserRecord], steps: &[Step<UserRecord>]) {
+        let (Some(last), Output::Target) = (given_up.last(), &self.output) else {
+            return;
+        };
+        let next = steps.iter().rev().find_map(|step| match step {
+            Step::Send(part) | Step::Retry(part) => Some(&part.records[..]),
+            Step::GiveUp(..) => None,
+        });
+        let mut next = next.unwrap_or_default().iter();
+        let next = next.find(|it| it.shard == last.shard);
+        if next.is_none_or(|next| !last.checkpoint().covers(next)) {
+            self.run.journal.ledger().passed(self.index, last);
+        }
     }
 
     /// Takes the first records of `part` if they are too old, or if a user has skipped the first one.

@@ -183,6 +183,12 @@ impl Ledger {
         }
     }
 
+    /// Notes that a lane has given up `record`, and has no record before it left.
+    pub(super) fn passed(&mut self, lane: usize, record: &UserRecord) {
+        let done = Some(record.checkpoint());
+        self.change(&record.shard, |shard| shard.lanes[lane].done = done);
+    }
+
     /// Notes the end of the batch that a lane is about to send.
     pub(super) fn sending(&mut self, shard: &Text, lane: usize, end: Option<Checkpoint>) {
         let known = self.shards.get(shard);

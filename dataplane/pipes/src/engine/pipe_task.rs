@@ -44,7 +44,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a target may take to open, and to say what it has.
 const OPEN_TIMEOUT: Duration = Duration::from_mins(2);
 /// A start that takes longer is reported.
-const START_QUIET: Duration = Duration::from_secs(5);
+const START_QUIET: Duration = Duration::from_secs(2);
 /// The pause after an error, before the pipe starts again.
 const BACKOFF: Duration = Duration::from_secs(2);
 

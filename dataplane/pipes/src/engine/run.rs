@@ -28,8 +28,8 @@ use crate::retry::{Backoff, GiveUpReason, Part, Policy};
 use crate::state::ReadError;
 use crate::targets::{Capabilities, Confirmation, DeliveryError};
 
-/// How long the destination of dead letters may take for one.
-const DEAD_LETTER_TIMEOUT: Duration = Duration::from_mins(15);
+/// How long the destination may take for each started MiB of a dead letter.
+const DEAD_LETTER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Why work ends before all records are finished.
 #[derive(Debug)]
@@ -240,6 +240,8 @@ impl Run {
     ) -> Result<(), Stop> {
         for records in part.records.chunk_by(|a, b| a.shard == b.shard) {
             let batch = Batch::of(&self.source, records);
+            let bytes: usize = records.iter().map(|it| it.data.len()).sum();
+            let limit = DEAD_LETTER_TIMEOUT * u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
             let mut backoff = Backoff::default();
             while let Some(destination) = &self.outputs.dead_letters {
                 let failure = Failure {
@@ -248,7 +250,7 @@ impl Run {
                     stage,
                     time: self.services.now(),
                 };
-                match within(DEAD_LETTER_TIMEOUT, destination.put(&batch, failure)).await {
+                match within(limit, destination.put(&batch, failure)).await {
                     Ok(()) => break,
                     Err(error) => self.outage(place, &error, &mut backoff).await?,
                 }

@@ -126,12 +126,13 @@ def test_an_unreadable_position_blocks_until_the_pipe_is_moved(server, source, s
 
 def test_an_unreadable_window_blocks(server, source, start_pipe):
     key, window = f"window/{source.name}/{source.key}#0", {"version": 2, "position": None, "start": None, "state": {}}
-    store(server, {key: window})
+    store(server, {f"lease/{source.name}": LEASE, key: window})
     start_pipe(pipe(source.name, "{function: {tumblingWindow: 2s}}")).wait_for(f"{key} has version 2", seconds=30)
     assert stored(server, key) == window
 
 
-def test_a_position_in_postgresql_is_continued_or_named(source, start_pipe, postgres):
+def test_a_position_in_postgresql_is_continued_or_named(server, source, start_pipe, postgres):
+    store(server, {f"lease/{source.name}": LEASE})
     postgres.query("CREATE TABLE continued (id int)")
     columns = "pipe text NOT NULL, shard text NOT NULL, position text NOT NULL, PRIMARY KEY (pipe, shard)"
     postgres.query(f"CREATE TABLE IF NOT EXISTS anabranch_positions ({columns})")

@@ -1,0 +1,137 @@
+"""Pipes after silence, crashes and a failover. The simulation in `dataplane/pipes` has many more of these."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import socket
+import subprocess
+import threading
+import time
+from pipes.programs import PipeProcess
+from pipes.stand_ins import StandIn, manifests, put
+from pipes.test_control import anabranch
+from pipes.test_dead_letters import ids, to_table
+from pipes.test_formats import call, listed
+from pipes.test_http import endpoint  # noqa: F401
+from types import SimpleNamespace
+
+import pytest
+
+from harness.kinesis import eventually
+
+
+def test_a_request_is_repeated_unchanged_after_a_crash(kinesis, server, make_stream, start_pipe):
+    stream, is_killed = make_stream(), threading.Event()
+
+    def answer(request):
+        is_killed.wait(30)
+        return 200, {}, {key: request.json()[key] for key in ("requestId", "timestamp")}
+
+    with contextlib.closing(StandIn(answer)) as target:
+        manifest = manifests({stream: {"to": {"http": {"url": target.url}}}})
+        put(kinesis, stream, "1", "2")
+        pipe = start_pipe(manifest)
+        eventually(lambda: target.requests, what="a request")
+        pipe.kill()
+        is_killed.set()
+        put(kinesis, stream, "3")
+        # The next process need not wait until the worker counts as lost.
+        [lease] = call(server, "ListPipeState", Prefixes=[f"lease/{stream}"])["Entries"].values()
+        call(server, "WritePipeState", Entries={f"worker/{stream}/{lease['owner']}": None})
+        start_pipe(manifest)
+        eventually(lambda: len(target.requests) == 3, what="two more requests")
+    first, again, later = [it.json() for it in target.requests]
+    assert (again["requestId"], again["records"]) == (first["requestId"], first["records"])
+    assert [base64.b64decode(it["data"]) for it in later["records"]] == [b"3"]
+
+
+def test_rows_that_a_database_has_lost_are_written_again(kinesis, server, make_stream, start_pipe, postgres):
+    stream = make_stream()
+    postgres.query("CREATE TABLE rewound (id int)")
+    start_pipe(manifests({stream: {"to": to_table(postgres, "rewound")}}))
+    put(kinesis, stream, {"id": 1})
+    eventually(lambda: ids(postgres, "rewound") == [1], what="the first row")
+    [(position,)] = postgres.query(f"SELECT position FROM anabranch_positions WHERE pipe = '{stream}'")
+    put(kinesis, stream, {"id": 2})
+    eventually(lambda: ids(postgres, "rewound") == [1, 2], what="the second row")
+    # What a replica has that is one transaction behind.
+    postgres.query(f"DELETE FROM rewound WHERE id = 2; UPDATE anabranch_positions SET position = '{position}' WHERE pipe = '{stream}'")
+    put(kinesis, stream, {"id": 3})
+    eventually(lambda: ids(postgres, "rewound") == [1, 2, 3], what="each row once")
+
+
+def test_a_deleted_pipe_leaves_nothing_to_the_next_one(kinesis, server, make_stream, start_pipe, postgres):
+    stream = make_stream()
+    postgres.query("CREATE TABLE recreated (id int)")
+    put(kinesis, stream, {"id": 1})
+    manifest = manifests({stream: {"to": to_table(postgres, "recreated")}})
+    pipe = start_pipe(manifest)
+    eventually(lambda: ids(postgres, "recreated") == [1], what="the row")
+    with pytest.raises(subprocess.CalledProcessError) as rejected:
+        anabranch(server, "pipe", "delete", stream)
+    assert "remove the manifest or stop the process first" in rejected.value.stderr
+    pipe.stop()
+    anabranch(server, "pipe", "delete", stream)
+    assert [key for key in call(server, "ListPipeState", Prefixes=[""])["Entries"] if stream in key] == []
+    start_pipe(manifest)
+    eventually(lambda: ids(postgres, "recreated") == [1, 1], what="the row from the new pipe")
+
+
+@pytest.mark.nightly
+def test_a_database_that_never_answers_holds_up_no_other_pipe(kinesis, server, make_stream, start_pipe, endpoint):  # noqa: F811
+    hanging, other = make_stream(), make_stream()
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        database = {"postgresql": {"url": f"postgresql://app@127.0.0.1:{silent.getsockname()[1]}/app", "table": "t"}}
+        pipe = start_pipe(manifests({hanging: {"to": database}, other: {"to": {"http": {"url": endpoint.url}}}}))
+        eventually(lambda: listed(server, hanging)["State"] not in ("", "running"), seconds=20, what="the wait in the status")
+        for name in (hanging, other):
+            anabranch(server, "pipe", "pause", name)
+            pipe.wait_for(f"{name}: paused", seconds=10)
+
+
+class Relay:
+    """Forwards connections to a port. After `silence`, those that are open carry nothing, and stay open."""
+
+    def __init__(self, port: int):
+        self.port, self.listener = port, socket.create_server(("127.0.0.1", 0))
+        self.endpoint = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
+        self.subscriptions: list[socket.socket] = []
+        self.silent: list[socket.socket] = []
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                client, server = self.listener.accept()[0], socket.create_connection(("127.0.0.1", self.port))
+                for ends in ((client, server), (server, client)):
+                    threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def copy(self, source: socket.socket, sink: socket.socket) -> None:
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(65536):
+                if b"SubscribeToShard" in data:
+                    self.subscriptions.append(source)
+                if sink not in self.silent:
+                    sink.sendall(data)
+
+    def silence(self) -> None:
+        self.silent = list(self.subscriptions)
+
+
+@pytest.mark.nightly
+def test_a_silent_subscription_is_replaced(kinesis, server, make_stream, tmp_path, endpoint):  # noqa: F811
+    stream, relay = make_stream(), Relay(int(server.endpoint.rpartition(":")[2]))
+    (tmp_path / "pipe.yaml").write_text(manifests({stream: {"to": {"http": {"url": endpoint.url}}}}))
+    pipe = PipeProcess(SimpleNamespace(endpoint=relay.endpoint), tmp_path / "log", ("--file", str(tmp_path / "pipe.yaml")))
+    try:
+        put(kinesis, stream, "1")
+        eventually(lambda: len(endpoint.requests) == 1, what="the first record")
+        relay.silence()
+        put(kinesis, stream, "2")
+        time.sleep(2)
+        assert len(endpoint.requests) == 1
+        eventually(lambda: len(endpoint.requests) == 2, seconds=30, what="the record after the silence")
+    finally:
+        pipe.kill()
+        relay.listener.close()

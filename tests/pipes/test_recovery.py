@@ -56,7 +56,9 @@ def test_rows_that_a_database_has_lost_are_written_again(kinesis, server, make_s
     put(kinesis, stream, {"id": 2})
     eventually(lambda: ids(postgres, "rewound") == [1, 2], what="the second row")
     # What a replica has that is one transaction behind.
-    postgres.query(f"DELETE FROM rewound WHERE id = 2; UPDATE anabranch_positions SET position = '{position}' WHERE pipe = '{stream}'")
+    postgres.query(
+        f"DELETE FROM rewound WHERE id = 2; UPDATE anabranch_positions SET position = '{position}' WHERE pipe = '{stream}'"
+    )
     put(kinesis, stream, {"id": 3})
     eventually(lambda: ids(postgres, "rewound") == [1, 2, 3], what="each row once")
 

@@ -28,7 +28,7 @@ USERS = {
     "nobody": [],
     "author": [
         *READER,
-        rule("create", "datastreams/records", "mine"),
+        rule("create", "datastreams/records", "mine", "mine-2"),
         rule("get", "secrets", "mine", *MANY),
         rule("get", "configmaps", "mine"),
         rule("create", "serviceaccounts/token", "mine"),
@@ -71,7 +71,7 @@ def denial(kubectl):
         }
         kubectl.apply(json.dumps(role), f"--namespace={NAMESPACE}")
         kubectl("create", "rolebinding", user, f"--role={user}", f"--user={user}", f"--namespace={NAMESPACE}")
-    stored = {"to": {"http": {"url": URL, "accessKey": {"name": "theirs", "key": "key"}}}, "onFailure": {"stream": "mine"}}
+    stored = {"to": {"http": {"url": URL, "accessKey": {"name": "theirs", "key": "key"}}}, "onFailure": {"stream": "mine-2"}}
     kubectl.apply(pipe(stored, "stored"), f"--namespace={NAMESPACE}")
     policy = yaml.safe_dump_all(render())
     kubectl.apply(policy)
@@ -115,7 +115,7 @@ def uses(name: str) -> dict[str, dict]:
     }
     return {
         "source": {"stream": name},
-        "dead letters": {"onFailure": {"stream": name}},
+        "dead letters": {"onFailure": {"stream": f"{name}-2"}},
         "dead letters in S3": {"onFailure": {"s3": bucket}},
         "certificate for dead letters": {"onFailure": {"s3": {"bucket": "bucket", "tls": {"clientCertificate": name}}}},
         **{what: {"to": to} for what, to in targets.items()},
@@ -156,7 +156,7 @@ def test_every_one_of_many_secrets_is_checked(denial):
             {"name": f"V{number}", "valueFrom": {"secretKeyRef": {"name": it, "key": "key"}}} for number, it in enumerate(names)
         ]
         transform = {"image": "image", "env": env, "podTemplate": {"serviceAccountName": "mine"}}
-        return {"transform": transform, "to": {"stream": {"name": "mine"}}, "onFailure": {"stream": "mine"}}
+        return {"transform": transform, "to": {"stream": {"name": "mine"}}, "onFailure": {"stream": "mine-2"}}
 
     assert create(denial, "author", function(MANY[:16] * 4)) == ""
     assert "secrets/theirs" in create(denial, "author", function([*MANY[:15], "theirs"]))

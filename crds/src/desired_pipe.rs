@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use crate::desired_stream::InvalidSpec;
 use crate::pipe::{
-    AlertmanagerTarget, FileFormat, FunctionScale, FunctionTarget, HttpTarget, IcebergTarget,
-    OpenSearchTarget, Pipe, PipeSpec, PipeTarget, PostgresTarget, RedshiftTarget, S3Target,
-    SecretKey, StreamTarget,
+    AlertmanagerTarget, ColumnType, Decoding, FileFormat, FunctionScale, FunctionTarget,
+    HttpHeader, HttpTarget, IcebergTarget, Mapping, OpenSearchTarget, Pipe, PipeSpec, PipeTarget,
+    PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey, SnsTarget, StreamTarget,
+    TargetTls, Upsert, WebhookTarget,
 };
 use crate::{quantity, refusal};
 
@@ -27,6 +28,8 @@ pub struct DesiredPipe {
     pub from: String,
     /// Whether the pipe is stopped.
     pub is_paused: bool,
+    /// `None`: the default of the target.
+    pub decode: Option<Decoding>,
     /// Event patterns. The worker parses them.
     pub filter: Vec<serde_json::Value>,
     /// How many records are sent together.
@@ -37,8 +40,12 @@ pub struct DesiredPipe {
     pub retry: RetryPolicy,
     /// The stream for records that are given up.
     pub failure_stream: Option<String>,
+    /// The bucket for them, in place of a stream.
+    pub failure_bucket: Option<S3Location>,
     /// The function that changes the records before they are sent.
     pub transform: Option<FunctionTarget>,
+    /// The columns that do not take the field with their name.
+    pub mapping: Mapping,
     /// Where the records go.
     pub target: Target,
 }
@@ -71,6 +78,8 @@ pub struct RetryPolicy {
 pub enum Target {
     Function(FunctionTarget),
     Http(HttpTarget),
+    Webhook(WebhookTarget),
+    Sns(SnsTarget),
     Alertmanager(AlertmanagerTarget),
     Stream(StreamTarget),
     S3(S3Target),
@@ -90,11 +99,11 @@ impl DesiredPipe {
         let is_stream = is_stream_name(&spec.stream);
         check(is_stream, "spec.stream", refusal::PIPE_STREAM)?;
         check(is_position(&spec.from), "spec.from", refusal::PIPE_FROM)?;
-        let failure_stream = spec.on_failure.as_ref().map(|it| it.stream.clone());
-        let is_stream = failure_stream.as_deref().is_none_or(is_stream_name);
-        check(is_stream, "spec.onFailure.stream", refusal::PIPE_STREAM)?;
+        check_on_failure(spec)?;
+        let on_failure = spec.on_failure.as_ref();
         let target = target(&spec.to)?;
         check_parallelism(spec.parallelism, &target)?;
+        check_mapping(spec, &target)?;
         if let Some(function) = &spec.transform {
             check_function(function)?;
             let is_stateless = function.tumbling_window.is_none();
@@ -109,12 +118,15 @@ impl DesiredPipe {
             stream: spec.stream.clone(),
             from: spec.from.clone(),
             is_paused: spec.paused,
+            decode: spec.decode,
             filter: spec.filter.clone(),
             batch: batch_limits(spec, &target)?,
             parallelism: spec.parallelism as usize,
             retry: retry_policy(spec)?,
-            failure_stream,
+            failure_stream: on_failure.and_then(|it| it.stream.clone()),
+            failure_bucket: on_failure.and_then(|it| it.s3.clone()),
             transform: spec.transform.clone(),
+            mapping: spec.mapping.clone(),
             target,
         })
     }
@@ -138,25 +150,57 @@ pub fn function_object_name(pipe: &str) -> String {
     format!("{pipe}-function")
 }
 
+impl DesiredPipe {
+    /// The names of the Secrets that a worker reads for the pipe. The admission policy of the chart checks the same fields.
+    pub fn secret_names(&self) -> Vec<&str> {
+        let mut names = self.target.secret_names();
+        names.extend(self.failure_bucket.iter().flat_map(S3Location::secret_names));
+        names
+    }
+}
+
 impl Target {
     /// The names of the Secrets that the target uses.
     pub fn secret_names(&self) -> Vec<&str> {
-        let key: Option<&SecretKey> = match self {
-            Self::Http(http) => http.access_key.as_ref(),
-            Self::Postgres(postgres) => postgres.password.as_ref(),
-            Self::OpenSearch(opensearch) => opensearch.password.as_ref(),
-            Self::Redshift(redshift) => redshift.password.as_ref(),
-            _ => None,
+        let (tls, headers): (_, &[HttpHeader]) = match self {
+            Self::Function(_) | Self::S3(_) => (&None, &[]),
+            Self::Http(it) => (&it.tls, &it.headers),
+            Self::Webhook(it) => (&it.tls, &it.headers),
+            Self::Alertmanager(it) => (&it.tls, &it.headers),
+            Self::OpenSearch(it) => (&it.tls, &it.headers),
+            Self::Sns(it) => (&it.tls, &[]),
+            Self::Stream(it) => (&it.tls, &[]),
+            Self::Postgres(it) => (&it.tls, &[]),
+            Self::Iceberg(it) => (&it.tls, &[]),
+            Self::Redshift(it) => (&it.tls, &[]),
+        };
+        let keys: &[&Option<SecretKey>] = match self {
+            Self::Http(it) => &[&it.access_key],
+            Self::Webhook(it) => &[&it.url_from],
+            Self::Postgres(it) => &[&it.password],
+            Self::OpenSearch(it) => &[&it.password, &it.api_key],
+            Self::Redshift(it) => &[&it.password],
+            _ => &[],
         };
         let credentials = match self {
-            Self::Stream(stream) => stream.credentials.as_deref(),
-            Self::S3(s3) => s3.location.credentials.as_deref(),
-            Self::Iceberg(iceberg) => iceberg.credentials.as_deref(),
-            Self::Redshift(redshift) => redshift.staging.credentials.as_deref(),
+            Self::Sns(it) => it.credentials.as_deref(),
+            Self::Stream(it) => it.credentials.as_deref(),
+            Self::Iceberg(it) => it.credentials.as_deref(),
+            Self::OpenSearch(it) => it.aws.as_ref().and_then(|aws| aws.credentials.as_deref()),
             _ => None,
         };
-        let name = key.map(|key| key.name.as_str());
-        name.into_iter().chain(credentials).collect()
+        let location = match self {
+            Self::S3(it) => Some(&it.location),
+            Self::Redshift(it) => Some(&it.staging),
+            _ => None,
+        };
+        let keys = keys.iter().copied().flatten();
+        keys.map(|key| key.name.as_str())
+            .chain(credentials)
+            .chain(location.into_iter().flat_map(S3Location::secret_names))
+            .chain(TargetTls::secret_names(tls.as_ref()))
+            .chain(HttpHeader::secret_names(headers))
+            .collect()
     }
 }
 
@@ -172,7 +216,11 @@ impl FunctionTarget {
     }
 }
 
-fn check(holds: bool, path: &'static str, refusal: &'static str) -> Result<(), InvalidSpec> {
+pub(crate) fn check(
+    holds: bool,
+    path: &'static str,
+    refusal: &'static str,
+) -> Result<(), InvalidSpec> {
     if holds {
         Ok(())
     } else {
@@ -195,6 +243,8 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
     let targets = [
         to.function.clone().map(Target::Function),
         to.http.clone().map(Target::Http),
+        to.webhook.clone().map(Target::Webhook),
+        to.sns.clone().map(Target::Sns),
         to.alertmanager.clone().map(Target::Alertmanager),
         to.stream.clone().map(Target::Stream),
         to.s3.clone().map(Target::S3),
@@ -210,15 +260,43 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
             refusal: refusal::PIPE_TARGET,
         });
     };
+    check_target(&target)?;
+    Ok(target)
+}
+
+fn check_target(target: &Target) -> Result<(), InvalidSpec> {
     let is_postgres =
         |url: &str| url.starts_with("postgres://") || url.starts_with("postgresql://");
     let is_http = |url: &str| url.starts_with("http://") || url.starts_with("https://");
-    match &target {
+    match target {
         Target::Function(function) => check_function(function)?,
-        Target::Http(HttpTarget { url, .. })
-        | Target::Alertmanager(AlertmanagerTarget { url })
-        | Target::OpenSearch(OpenSearchTarget { url, .. }) => {
-            check(is_http(url), "spec.to", refusal::TARGET_URL)?;
+        Target::Http(http) => {
+            check(is_http(&http.url), "spec.to", refusal::TARGET_URL)?;
+            HttpHeader::check_all(&http.headers)?;
+        }
+        Target::Webhook(webhook) => {
+            let path = "spec.to.webhook";
+            let has_one_url = webhook.url.is_some() != webhook.url_from.is_some();
+            check(has_one_url, path, refusal::WEBHOOK_URL)?;
+            let is_url = webhook.url.as_deref().is_none_or(is_http);
+            check(is_url, path, refusal::TARGET_URL)?;
+            HttpHeader::check_all(&webhook.headers)?;
+        }
+        Target::Sns(sns) => {
+            let path = "spec.to.sns";
+            check(sns.region().is_some(), path, refusal::TOPIC_ARN)?;
+            let is_url = sns.endpoint.as_deref().is_none_or(is_http);
+            check(is_url, path, refusal::TARGET_URL)?;
+        }
+        Target::Alertmanager(alerts) => {
+            check(is_http(&alerts.url), "spec.to", refusal::TARGET_URL)?;
+            let is_time = alerts.resolve_after.is_some() == alerts.firing_time().is_some();
+            check(is_time, "spec.to.alertmanager", refusal::RESOLVE_AFTER)?;
+            HttpHeader::check_all(&alerts.headers)?;
+        }
+        Target::OpenSearch(opensearch) => {
+            check(is_http(&opensearch.url), "spec.to", refusal::TARGET_URL)?;
+            opensearch.check()?;
         }
         Target::Stream(stream) => {
             let path = "spec.to.stream";
@@ -235,12 +313,15 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
             let has_columns = columns.is_empty() || *format == FileFormat::Parquet;
             let refusal = refusal::COLUMNS_NEED_PARQUET;
             check(has_columns, "spec.to.s3.columns", refusal)?;
+            let has_types = columns.values().all(ColumnType::is_well_formed);
+            check(has_types, "spec.to.s3.columns", refusal::COLUMN_TYPE)?;
             let is_url = location.endpoint.as_deref().is_none_or(is_http);
             check(is_url, "spec.to.s3.endpoint", refusal::TARGET_URL)?;
         }
         Target::Postgres(postgres) => {
             let is_url = is_postgres(&postgres.url);
             check(is_url, "spec.to.postgresql.url", refusal::POSTGRES_URL)?;
+            postgres.upsert.as_ref().map_or(Ok(()), Upsert::check)?;
         }
         Target::Redshift(RedshiftTarget { url, staging, .. }) => {
             let path = "spec.to.redshift";
@@ -256,7 +337,23 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
             check(is_name, path, refusal::ICEBERG_TABLE)?;
         }
     }
-    Ok(target)
+    Ok(())
+}
+
+fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
+    let Some(destination) = &spec.on_failure else {
+        return Ok(());
+    };
+    let is_one = destination.stream.is_some() != destination.s3.is_some();
+    check(is_one, "spec.onFailure", refusal::FAILURE_DESTINATION)?;
+    let (stream, path) = (destination.stream.as_deref(), "spec.onFailure.stream");
+    let is_stream = stream.is_none_or(is_stream_name);
+    check(is_stream, path, refusal::PIPE_STREAM)?;
+    let is_other = stream != Some(&spec.stream);
+    check(is_other, path, refusal::FAILURES_INTO_SOURCE)?;
+    let endpoint = destination.s3.as_ref().and_then(|it| it.endpoint.as_ref());
+    let is_url = endpoint.is_none_or(|it| it.starts_with("http://") || it.starts_with("https://"));
+    check(is_url, "spec.onFailure.s3.endpoint", refusal::TARGET_URL)
 }
 
 fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {
@@ -281,11 +378,35 @@ fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {
     check(is_window, path, refusal::TUMBLING_WINDOW)
 }
 
+fn check_mapping(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
+    let takes_records = matches!(target, Target::Function(_) | Target::Stream(_));
+    let can_decode = spec.decode.is_none() || !takes_records;
+    check(can_decode, "spec.decode", refusal::DECODE_TARGET)?;
+    let has_fields = match target {
+        Target::S3(s3) => s3.format != FileFormat::Raw,
+        Target::Postgres(_) | Target::OpenSearch(_) | Target::Iceberg(_) | Target::Redshift(_) => {
+            true
+        }
+        _ => false,
+    };
+    let can_map = spec.mapping.is_empty() || has_fields;
+    check(can_map, "spec.mapping", refusal::MAPPING_TARGET)?;
+    spec.mapping.values().try_for_each(|source| {
+        let is_field =
+            source.field.is_some() || source.epoch_unit.is_some() || source.encoding.is_some();
+        let is_one = source.metadata.is_none() || !is_field;
+        check(is_one, "spec.mapping", refusal::COLUMN_SOURCE)
+    })
+}
+
 fn check_parallelism(parallelism: u32, target: &Target) -> Result<(), InvalidSpec> {
     let path = "spec.parallelism";
     let is_possible = (1..=10).contains(&parallelism);
     check(is_possible, path, refusal::PIPE_PARALLELISM)?;
-    let is_function = matches!(target, Target::Function(_) | Target::Http(_));
+    let is_function = matches!(
+        target,
+        Target::Function(_) | Target::Http(_) | Target::Webhook(_)
+    );
     let refusal = refusal::PARALLELISM_NEEDS_FUNCTION;
     check(parallelism == 1 || is_function, path, refusal)?;
     let has_window = matches!(target, Target::Function(function) if function.window().is_some());
@@ -299,6 +420,12 @@ fn batch_limits(spec: &PipeSpec, target: &Target) -> Result<BatchLimits, Invalid
         Target::Function(_) => BatchLimits {
             records_max: 100,
             bytes_max: FUNCTION_BYTES_MAX,
+            window: Duration::ZERO,
+        },
+        // Each record is a request.
+        Target::Webhook(_) | Target::Sns(_) => BatchLimits {
+            records_max: 100,
+            bytes_max: 4 << 20,
             window: Duration::ZERO,
         },
         // As `PutRecords`, whose partition keys count as well.

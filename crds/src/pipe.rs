@@ -2,18 +2,29 @@
 //!
 //! Owns the spec's fields, defaults and rules. [`crate::DesiredPipe`] validates them once; other code reads that type.
 
+mod connection;
+mod database;
+mod endpoint;
 mod function;
+mod mapping;
 mod status;
 mod target;
 
+pub use connection::{HttpHeader, SecretKey, TargetTls};
+pub use database::{
+    IndexDate, OpenSearchAws, OpenSearchService, OpenSearchTarget, PostgresTarget, Upsert,
+};
+pub use endpoint::{AlertmanagerTarget, HttpTarget, SnsTarget, StreamTarget, WebhookTarget};
 pub use function::{EnvSource, FunctionScale, FunctionTarget};
 use kube::{CustomResource, KubeSchema};
+pub use mapping::{
+    BinaryEncoding, ColumnSource, ColumnType, Decoding, EpochUnit, Mapping, Metadata, Period,
+    TimePartition,
+};
 use serde::{Deserialize, Serialize};
 pub use status::PipeStatus;
 pub use target::{
-    AlertmanagerTarget, ColumnType, Compression, FileFormat, HttpTarget, IcebergTarget,
-    OpenSearchTarget, PipeTarget, PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey,
-    StreamTarget,
+    Compression, FileFormat, IcebergTarget, PipeTarget, RedshiftTarget, S3Location, S3Target,
 };
 
 use crate::opaque_fields::any_objects;
@@ -46,14 +57,29 @@ use crate::refusal;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new(
     "self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) \
-     || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift))"
+     || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))"
 )
 .message(refusal::PARALLELISM_NEEDS_FUNCTION))]
 #[x_kube(validation = Rule::new(
     "!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) \
-     || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)"
+     || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) \
+     || has(self.to.webhook) || has(self.to.sns)"
 )
 .message(refusal::TRANSFORM_AND_FUNCTION))]
+#[x_kube(validation = Rule::new(
+    "!has(self.decode) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.s3) || has(self.to.postgresql) \
+     || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)"
+)
+.message(refusal::DECODE_TARGET))]
+#[x_kube(validation = Rule::new(
+    "!has(self.mapping) || has(self.to.s3) && self.to.s3.format != 'Raw' || has(self.to.postgresql) || has(self.to.opensearch) \
+     || has(self.to.iceberg) || has(self.to.redshift)"
+)
+.message(refusal::MAPPING_TARGET))]
+#[x_kube(validation = Rule::new(
+    "!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream"
+)
+.message(refusal::FAILURES_INTO_SOURCE))]
 pub struct PipeSpec {
     /// Name of the stream in the Kinesis API.
     #[schemars(length(max = 128))]
@@ -75,6 +101,13 @@ pub struct PipeSpec {
     #[serde(default)]
     pub paused: bool,
 
+    /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, removes a byte order
+    /// mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
+    /// subscription filter, and `CloudWatchLogsMessages` keeps only its message. `None` keeps the bytes. Defaults to `None` for
+    /// `http` and for the format `Raw` of `s3`, and to `Json` for other targets. Functions and streams get records unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decode: Option<Decoding>,
+
     /// Patterns as in the event filters of AWS Lambda, such as `{data: {type: [card]}}`. The pipe sends a record if one of them
     /// matches, and skips all others. Without patterns, it sends all records. Each field of a pattern has a list of values or
     /// operators: `{prefix: a}`, `{suffix: a}`, `{equals-ignore-case: a}`, `{wildcard: "a*z"}`, `{exists: true}`,
@@ -90,7 +123,7 @@ pub struct PipeSpec {
     pub batch: PipeBatch,
 
     /// Number of batches of one shard that are processed at the same time. Records with the same partition key stay in order.
-    /// More than 1 requires `to.function` or `to.http`.
+    /// More than 1 requires `to.function`, `to.http` or `to.webhook`.
     #[serde(default = "PipeSpec::default_parallelism")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10").message(refusal::PIPE_PARALLELISM))]
     pub parallelism: u32,
@@ -99,7 +132,7 @@ pub struct PipeSpec {
     #[serde(default)]
     pub retry: PipeRetry,
 
-    /// On-failure destination: the dead-letter stream for records that exceed the limits of `retry`. Without it, they are
+    /// On-failure destination: the stream or bucket for records that exceed the limits of `retry`. Without it, they are
     /// discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<FailureDestination>,
@@ -108,6 +141,12 @@ pub struct PipeSpec {
     /// Firehose, and returns each record as `Ok` with new data, `Dropped` or `ProcessingFailed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transform: Option<FunctionTarget>,
+
+    /// The source of columns, by their names, such as `{country: {field: user.country}, key: {metadata: PartitionKey}}`. Other
+    /// columns take the field with their name, regardless of case. For OpenSearch and JSON Lines, each entry adds a field.
+    #[serde(default, skip_serializing_if = "Mapping::is_empty")]
+    #[schemars(extend("maxProperties" = 1000))]
+    pub mapping: Mapping,
 
     /// Where the records go. Exactly one target is set.
     pub to: PipeTarget,
@@ -132,8 +171,8 @@ impl PipeSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PipeBatch {
-    /// Maximum number of records. Defaults to 100 for `function`, as in AWS, 500 for `stream`, no limit for `s3`, `iceberg` and
-    /// `redshift`, and 5000 for other targets.
+    /// Maximum number of records. Defaults to 100 for `function`, `webhook` and `sns`, 500 for `stream`, no limit for `s3`,
+    /// `iceberg` and `redshift`, and 5000 for other targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::BATCH_RECORDS))]
     pub records: Option<u32>,
@@ -197,13 +236,18 @@ impl Default for PipeRetry {
     }
 }
 
-/// The dead-letter stream of a pipe.
+/// Where the dead letters of a pipe go. Exactly one destination is set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.stream) != has(self.s3)").message(refusal::FAILURE_DESTINATION))]
 pub struct FailureDestination {
     /// Name of the dead-letter stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the
     /// batch itself in `payload`. `anabranch pipe replay` sends the batches again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
-    pub stream: String,
+    pub stream: Option<String>,
+    /// A bucket that receives each of these documents as an object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Location>,
 }

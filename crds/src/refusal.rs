@@ -146,6 +146,11 @@ pub const PIPE_NAME: &str = "the name of a Pipe must have at most 52 characters,
 /// A stream name in `Pipe.spec`.
 pub const PIPE_STREAM: &str =
     "a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
+/// `Pipe.spec.onFailure`.
+pub const FAILURE_DESTINATION: &str = "onFailure needs exactly one of stream and s3";
+/// `Pipe.spec.onFailure.stream`.
+pub const FAILURES_INTO_SOURCE: &str =
+    "onFailure.stream must not be the stream that the pipe reads: name another stream";
 /// `Pipe.spec.from`.
 pub const PIPE_FROM: &str =
     "from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number";
@@ -153,7 +158,7 @@ pub const PIPE_FROM: &str =
 pub const PIPE_PARALLELISM: &str = "parallelism must be between 1 and 10";
 /// `Pipe.spec.parallelism` with a target that writes in order.
 pub const PARALLELISM_NEEDS_FUNCTION: &str =
-    "parallelism above 1 requires to.function or to.http: remove it";
+    "parallelism above 1 requires to.function, to.http or to.webhook: remove it";
 /// `Pipe.spec.transform` with a function as the target.
 pub const TRANSFORM_AND_FUNCTION: &str =
     "transform and to.function are mutually exclusive: let the function change the records itself";
@@ -171,7 +176,27 @@ pub const RETRY_MAX_AGE: &str = "retry.maxAge must be between 60s and 8760h: for
 /// `Pipe.spec.filter`.
 pub const PIPE_FILTER: &str = "a filter must be an event pattern: an object with the key data, and a list of values for each field, such as {data: {type: [card]}}";
 /// `Pipe.spec.to`.
-pub const PIPE_TARGET: &str = "set exactly one target: function, http, alertmanager, stream, s3, postgresql, opensearch, iceberg or redshift";
+pub const PIPE_TARGET: &str = "set exactly one target: function, http, webhook, sns, alertmanager, stream, s3, postgresql, opensearch, iceberg or redshift";
+/// `headers` of a target.
+pub const HEADERS: &str = "a target has at most 16 headers";
+/// The name of one of the `headers` of a target.
+pub const HEADER_NAME: &str =
+    "the name of a header has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
+/// One of the `headers` of a target.
+pub const HEADER_VALUE: &str = "a header needs exactly one of value and valueFrom";
+/// `Pipe.spec.to.webhook`.
+pub const WEBHOOK_URL: &str = "a webhook needs exactly one of url and urlFrom";
+/// `Pipe.spec.to.sns.topicArn`.
+pub const TOPIC_ARN: &str = "topicArn must look like arn:aws:sns:eu-central-1:123456789012:alerts";
+/// `Pipe.spec.to.alertmanager.resolveAfter`.
+pub const RESOLVE_AFTER: &str =
+    "resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h";
+/// `Pipe.spec.to.opensearch`.
+pub const ONE_AUTHENTICATION: &str = "set at most one of username, apiKey and aws";
+/// `upsert.key` of a target.
+pub const UPSERT_KEY: &str = "upsert.key needs 1 to 16 names";
+/// `upsert` and `indexDate` of `Pipe.spec.to.opensearch`.
+pub const UPSERT_AND_INDEX_DATE: &str = "upsert and indexDate are mutually exclusive, because a key would be in several indexes: remove one";
 /// The URL of a target.
 pub const TARGET_URL: &str = "a URL must start with http:// or https://";
 /// `Pipe.spec.to.postgresql.url`.
@@ -185,6 +210,14 @@ pub const FUNCTION_SCALE: &str =
 /// `Pipe.spec.to.s3.columns` of files that have none.
 pub const COLUMNS_NEED_PARQUET: &str =
     "columns requires format Parquet: set the format, or remove it";
+/// An entry of `Pipe.spec.to.s3.columns`.
+pub const COLUMN_TYPE: &str = "a column needs a type such as bigint, double, decimal(10,2), string, timestamp or list<string>";
+/// An entry of `Pipe.spec.mapping`.
+pub const COLUMN_SOURCE: &str = "metadata excludes field, epochUnit and encoding: remove them";
+/// `Pipe.spec.decode` with a target that takes whole records.
+pub const DECODE_TARGET: &str = "functions and streams get records unchanged: remove decode";
+/// `Pipe.spec.mapping` with a target that has neither columns nor fields.
+pub const MAPPING_TARGET: &str = "mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it";
 /// `Pipe.spec.to.iceberg.table`.
 pub const ICEBERG_TABLE: &str = "iceberg.table needs a namespace and a name, such as web.clicks";
 /// The length of a tumbling window.

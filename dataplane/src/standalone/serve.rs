@@ -1,8 +1,8 @@
 //! The running parts of a standalone server: listeners and background tasks. They stop in reverse order.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anabranch_catalog::autoscaler::{ConsumerLags, ScalingMetrics};
@@ -30,7 +30,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use super::{StandaloneOptions, retention, scrubbing, series_gc};
+use super::{StandaloneOptions, pipe_manifests, retention, scrubbing, series_gc};
+use crate::cluster::pipe_metrics;
 use crate::pipes::{LocalPipes, follow_health};
 use crate::standalone::assemble::{Components, stored_shards};
 use crate::standalone::options::{Authentication, ConsoleMode, ConsoleOptions};
@@ -47,8 +48,11 @@ pub(super) struct RunningServer {
     own_key: Credentials,
     /// From the consumer monitor to the autoscaler.
     lags: Arc<ConsumerLags>,
+    /// Updates the metrics of the pipes, once they run.
+    update_pipe_metrics: Arc<OnceLock<pipe_metrics::Update>>,
     /// Cancelled first, because pipes are clients of this server.
     stop_pipes: CancellationToken,
+    pipe_tasks: TaskTracker,
     /// Cancelled next, to stop accepting requests.
     stop_requests: CancellationToken,
     /// Cancelled after all requests have finished.
@@ -107,7 +111,9 @@ impl RunningServer {
             tasks,
             own_key,
             lags: Arc::default(),
+            update_pipe_metrics: Arc::default(),
             stop_pipes: CancellationToken::new(),
+            pipe_tasks: TaskTracker::new(),
             stop_requests,
             stop_background,
         };
@@ -207,8 +213,10 @@ impl RunningServer {
         &self,
         options: &StandaloneOptions,
         manifests: &Manifests,
+        registry: &Registry,
     ) -> anyhow::Result<()> {
-        if manifests.pipes.is_empty() {
+        let watched = options.manifests.clone().filter(|_| options.watch_pipes);
+        if manifests.pipes.is_empty() && watched.is_none() {
             return Ok(());
         }
         let endpoint: Endpoint = format!("http://{}", local(self.listening))
@@ -223,7 +231,17 @@ impl RunningServer {
             runtime_api: options.runtime_api,
             group: "standalone".to_owned(),
         };
-        let reports = pipes.start(&self.tasks, self.stop_pipes.clone()).await?;
+        let starting = pipes.start(&self.pipe_tasks, self.stop_pipes.clone());
+        let running = starting.await?;
+        let reports = Arc::clone(&running.reports);
+        let update = pipe_metrics::register(registry, Arc::clone(&reports))?;
+        self.update_pipe_metrics.get_or_init(|| update);
+        if let Some(path) = watched {
+            let applied = (manifests.pipes.clone(), manifests.secrets.clone());
+            let following = pipe_manifests::follow(path, applied, running);
+            let ends = self.stop_pipes.clone();
+            self.tasks.spawn(ends.run_until_cancelled_owned(following));
+        }
         let logging = follow_health(reports, |pipe, health| {
             if health.is_ready() {
                 info!(pipe, state = health.state, "pipe");
@@ -302,6 +320,13 @@ impl RunningServer {
                 Err("the server is starting".to_owned())
             }
         });
+        let (of_pipes, of_store) = (Arc::clone(&self.update_pipe_metrics), pages.before_scrape);
+        pages.before_scrape = Arc::new(move || {
+            of_store();
+            if let Some(update) = of_pipes.get() {
+                update();
+            }
+        });
         let pages = pages.service_with_liveness(console, liveness(Arc::clone(&components.store)));
         self.tasks.spawn(connections.serve(listener, pages, None));
         Ok(())
@@ -337,6 +362,12 @@ impl RunningServer {
     /// Stops accepting requests, finishes those in flight, then stops the background tasks and the shards.
     pub(super) async fn stop(self, components: &Components, grace: Duration) {
         self.stop_pipes.cancel();
+        self.pipe_tasks.close();
+        // They store their positions and release their leases with requests.
+        let pipes = tokio::time::timeout(grace, self.pipe_tasks.wait());
+        if pipes.await.is_err() {
+            warn!("stopped before all batches of the pipes were finished: they are sent again");
+        }
         self.stop_requests.cancel();
         self.connections.drain(grace).await;
         self.stop_background.cancel();

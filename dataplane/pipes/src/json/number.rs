@@ -90,10 +90,11 @@ impl<'a> Number<'a> {
         (is_short && value.is_normal() || self.is_text_of(&value)).then_some(value)
     }
 
-    /// The same for a float.
+    /// The same for a float. A double that a program has printed becomes the nearest float, if that keeps two decimal places.
     pub(crate) fn to_f32(self) -> Option<f32> {
+        let is_short = self.length() <= 6 || self.length() <= 17 && self.point <= 5;
         let value: f32 = self.text.parse().ok()?;
-        (self.length() <= 6 && value.is_normal() || self.is_text_of(&value)).then_some(value)
+        (is_short && value.is_normal() || self.is_text_of(&value)).then_some(value)
     }
 
     /// Whether `value` prints as this number: in its shortest form, or with as many digits.

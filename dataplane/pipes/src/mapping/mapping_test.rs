@@ -59,6 +59,8 @@ fn a_value_arrives_unchanged_or_is_rejected() {
         double | "NaN" | "NaN"
         double | 1e999 | -
         float | 0.1 | 0.1
+        float | 0.33333333333 | 0.33333334
+        float | 1234567.89 | -
         decimal(4,2) | -0.5 | -0.50
         decimal(4,2) | 100 | -
         decimal(4,2) | 0.001 | -
@@ -117,7 +119,7 @@ fn the_manifest_settles_what_is_ambiguous() {
         decimal(4,2) | 0.30000000000000004 | 0.30
         decimal(4,2) | 99.995 | -
         bigint | 19.99 | 20
-        float | 0.123456789 | 0.12345679
+        float | 1234567.89 | 1234567.9
         date | "2026-01-31T23:00:00-02:00" | "2026-02-01"
     "#;
     let source = json!({ "epochUnit": "Milliseconds", "encoding": "Hex", "round": true });

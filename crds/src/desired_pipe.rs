@@ -154,7 +154,11 @@ impl DesiredPipe {
     /// The names of the Secrets that a worker reads for the pipe. The admission policy of the chart checks the same fields.
     pub fn secret_names(&self) -> Vec<&str> {
         let mut names = self.target.secret_names();
-        names.extend(self.failure_bucket.iter().flat_map(S3Location::secret_names));
+        names.extend(
+            self.failure_bucket
+                .iter()
+                .flat_map(S3Location::secret_names),
+        );
         names
     }
 }

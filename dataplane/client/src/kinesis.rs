@@ -1,7 +1,7 @@
 //! The client: encodes, signs and sends a request, decodes the response, and retries where that is safe.
 
-use std::sync::{PoisonError, RwLock};
 use std::sync::Arc;
+use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use anabranch_wire::service::OWN_TARGET_PREFIX;

@@ -116,8 +116,14 @@ fn a_merged_shard_waits_for_a_parent_that_is_not_known_yet() {
     // From two shards to three: both are split, and the middle parts are merged.
     let mut order = ReadOrder::default();
     order.start(&[root("0", keys(0, 2)), root("1", keys(3, 5))]);
-    let of_first = [child("2", &["0"], keys(0, 1)), child("3", &["0"], keys(2, 2))];
-    let of_second = [child("4", &["1"], keys(3, 3)), child("5", &["1"], keys(4, 5))];
+    let of_first = [
+        child("2", &["0"], keys(0, 1)),
+        child("3", &["0"], keys(2, 2)),
+    ];
+    let of_second = [
+        child("4", &["1"], keys(3, 3)),
+        child("5", &["1"], keys(4, 5)),
+    ];
     let merged = [child("6", &["3", "4"], keys(2, 3))];
     assert_eq!(order.finish("0", &of_first), ["2", "3"]);
     assert_eq!(order.finish("3", &merged), Vec::<String>::new());

@@ -19,9 +19,9 @@
 mod assignment;
 mod batch;
 mod configured;
-mod decode;
 mod connection;
 mod dead_letters;
+mod decode;
 mod engine;
 mod environment;
 mod files;

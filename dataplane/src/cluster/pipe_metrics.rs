@@ -81,10 +81,7 @@ impl PipeMetrics {
 pub(crate) type Update = Arc<dyn Fn() + Send + Sync>;
 
 /// Adds the metrics of these pipes.
-pub(crate) fn register(
-    registry: &Registry,
-    reports: Reports,
-) -> Result<Update, prometheus::Error> {
+pub(crate) fn register(registry: &Registry, reports: Reports) -> Result<Update, prometheus::Error> {
     let metrics = PipeMetrics::register(registry)?;
     Ok(Arc::new(move || metrics.update(&reports)))
 }

@@ -38,9 +38,11 @@ pub(crate) async fn open(
         Spec::Webhook(settings) => Arc::new(WebhookTarget::new(settings, connector)?),
         Spec::Sns(settings) => Arc::new(SnsTarget::new(settings, connector)?),
         Spec::Alertmanager(settings) => Arc::new(AlertmanagerTarget::new(settings, connector)?),
-        Spec::Stream(settings) => {
-            Arc::new(StreamTarget::new(settings, connector, &environment.kinesis)?)
-        }
+        Spec::Stream(settings) => Arc::new(StreamTarget::new(
+            settings,
+            connector,
+            &environment.kinesis,
+        )?),
         Spec::Postgres(settings) => {
             Arc::new(PostgresTarget::open(pipe, settings, connector).await?)
         }

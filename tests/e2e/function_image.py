@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
 import sys
 import sysconfig
 from importlib.metadata import distribution
@@ -15,18 +17,35 @@ NAME = "localhost/function:1"
 PACKAGES = ("awslambdaric", "simplejson", "snapshot-restore-py")
 
 HANDLER = b"""
-import base64, os
+import base64, json, os, socket, time
 
 def handler(event, context):
     for record in event["Records"]:
         data = base64.b64decode(record["kinesis"]["data"]).decode()
         if data == "crash":
             os._exit(1)
+        if data == "hang" and not os.path.exists("/tmp/hung"):
+            open("/tmp/hung", "w").close()
+            time.sleep(600)
         print("processed", data, flush=True)
+
+def slow(event, context):
+    start = time.time()
+    time.sleep(1)
+    call = {"pod": socket.gethostname(), "start": start, "end": time.time(), "region": os.environ["AWS_DEFAULT_REGION"]}
+    print("call", json.dumps(call), flush=True)
 """
 
 
-def build(target: Path) -> None:
+def system_libraries(packages: tuple[str, ...]) -> list[File]:
+    """What the packages need of Debian. `ldd` does not find all libraries that a wheel brings itself."""
+    paths = [str(path.locate()) for package in packages for path in distribution(package).files or [] if ".so" in path.suffixes]
+    listed = subprocess.run(["ldd", *paths], capture_output=True, text=True).stdout
+    return [File(path, Path(path), mode=0o755) for path in set(re.findall(r"=> ((?:/usr)?/lib\S+)", listed))]
+
+
+def build(target: Path, name: str = NAME, task: dict[str, bytes] | None = None, packages: tuple[str, ...] = ()) -> None:
+    """`task` has the files of the function, and `packages` are what it imports."""
     python = Path(sys.executable).resolve()
     library = Path(sysconfig.get_paths()["stdlib"])
     extensions = [path for path in (library / "lib-dynload").glob("*.so") if "tkinter" not in path.name]
@@ -34,17 +53,18 @@ def build(target: Path) -> None:
     skipped = {"test", "idlelib", "tkinter", "__pycache__", "dist-packages"}
     files = {file.path: file for file in debian.libraries(python, *extensions)}
     files |= {file.path: file for file in debian.tree(library) if not skipped & set(Path(file.path).parts)}
-    for package in PACKAGES:
+    files |= {file.path: file for file in system_libraries(packages)}
+    for package in (*PACKAGES, *packages):
         for path in distribution(package).files or []:
-            if ".." not in path.parts and "__pycache__" not in path.parts:
+            if not {"..", "__pycache__", "tests"} & set(path.parts):
                 files[f"/var/runtime/{path}"] = File(f"/var/runtime/{path}", Path(path.locate()))
     own = [
         File("/usr/bin/python3", python, mode=0o755),
-        File("/var/task/app.py", HANDLER),
+        *(File(f"/var/task/{file}", content) for file, content in (task or {"app.py": HANDLER}).items()),
         File("/tmp", mode=0o1777),
     ]
     image = Image(
-        name=NAME,
+        name=name,
         layers=[Layer([*files.values(), *own])],
         entrypoint=["/usr/bin/python3", "-m", "awslambdaric"],
         user="0:0",

@@ -1,5 +1,7 @@
 """Conditions, metrics, `anabranch status` and the console agree with what clients see while shard pods fail."""
 
+import base64
+import contextlib
 import json
 import os
 import re
@@ -7,17 +9,21 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 import urllib.request
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from cluster import network, processes
 from dashboards.installation import ApiServer, Installation
 from harness import credentials
 from harness import kinesis as k
 from harness.conditions import DELAY_SECONDS, ReadyWatch, disagreements
 from harness.console import Console
+from harness.nightly import rounds
 from harness.server import binary
 from harness.traffic import Producer, spread
 from releases import archive
@@ -43,10 +49,14 @@ def installation(api):
         made.kill(name)
 
 
-def create_stream(installation, name, shards, factor):
+def manifest(name, shards, factor):
     spec = {"shards": shards, "pool": "shared", "replication": {"factor": factor}}
     stream = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": name}, "spec": spec}
-    installation.apply(json.dumps(stream))
+    return json.dumps(stream)
+
+
+def create_stream(installation, name, shards, factor):
+    installation.apply(manifest(name, shards, factor))
     installation.wait_ready(f"datastream/{name}")
 
 
@@ -77,18 +87,26 @@ def says(installation, kind, status, name="datastream/orders"):
     return condition(installation, kind, name)["message"]
 
 
+def scrape(installation):
+    with urllib.request.urlopen(f"http://127.0.0.1:{installation.admin_ports['operator']}/metrics", timeout=10) as response:
+        return response.read().decode()
+
+
 def metrics(installation, stream="orders"):
     """Shards that are under-replicated, unavailable and lost."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{installation.admin_ports['operator']}/metrics", timeout=10) as response:
-        text = response.read().decode()
+    text = scrape(installation)
     found = dict(re.findall(rf'^anabranch_operator_shards_(\w+)\{{.*stream="{stream}".*\}} (\d+)$', text, re.M))
     return [int(found.get(name, -1)) for name in ("under_replicated", "unavailable", "lost")]
 
 
-def status(installation, *arguments):
+def run(installation, *arguments):
     keys = {"AWS_ACCESS_KEY_ID": OWNER["access_key"], "AWS_SECRET_ACCESS_KEY": OWNER["secret_key"]}
-    command = [binary(), "status", *arguments, "--endpoint-url", installation.endpoint]
-    done = subprocess.run(command, env=keys, capture_output=True, text=True, timeout=DELAY_SECONDS)
+    command = [binary(), *arguments, "--endpoint-url", installation.endpoint]
+    return subprocess.run(command, env=keys, capture_output=True, text=True, timeout=DELAY_SECONDS)
+
+
+def status(installation, *arguments):
+    done = run(installation, "status", *arguments)
     assert done.returncode == 0, done.stderr
     print(done.stdout)
     return done.stdout
@@ -196,6 +214,125 @@ def test_lost_volumes_are_reported(installation):
     assert "The records are lost" in status(installation, "orders")
 
 
+@contextlib.contextmanager
+def hanging_writes(installation, *resources):
+    """Until the block ends, the API server does not answer writes of `resources`. Yields how many have begun."""
+    state, port = installation.api.state, 8443
+    arguments = (Path(__file__).with_name("hanging_webhook.py"), port, state.key("api-server.crt"), state.key("api-server.key"))
+    processes.start(state, "webhook", network.inside(network.switch_namespace(state), sys.executable, *arguments))
+    k.eventually(lambda: "listening" in state.log("webhook").read_text(), what="the webhook")
+    webhook = {
+        "name": "hanging.anabranch.dev",
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+        "timeoutSeconds": 30,
+        "clientConfig": {
+            "url": f"https://127.0.0.1:{port}",
+            "caBundle": base64.b64encode(state.key("ca.crt").read_bytes()).decode(),
+        },
+        "rules": [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"], "resources": resources}],
+    }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    installation.apply(json.dumps({**kind, "metadata": {"name": "hanging"}, "webhooks": [webhook]}))
+    try:
+        yield lambda: state.log("webhook").read_text().count("hanging\n")
+    finally:
+        installation.kubectl("delete", "validatingwebhookconfiguration", "hanging")
+        processes.kill(state, "webhook")
+
+
+def patch_pool(installation, spec):
+    patch = json.dumps({"spec": spec})
+    installation.kubectl("patch", "shardpool/shared", "--type=merge", f"--patch={patch}", f"--namespace={installation.namespace}")
+
+
+def observe_stateful_set(installation):
+    """In place of Kubernetes' controller, without which the operator does not know whether a rollout is due."""
+    patch = ("--subresource=status", "--type=merge", '--patch={"status":{"observedGeneration":1000}}')
+    installation.kubectl("patch", "statefulset/shared-shards", *patch, f"--namespace={installation.namespace}")
+
+
+def test_conditions_follow_while_other_writes_hang(installation):
+    installation.start("")
+    create_stream(installation, "orders", 3, 3)
+    k.client(installation).put_record(StreamName="orders", PartitionKey="k", Data=b"x")
+    observe_stateful_set(installation)
+    # The writes of shards hold the catalog's lock, and the others stop the reconcile of the pool.
+    with hanging_writes(installation, "shards/status", "statefulsets", "poddisruptionbudgets") as begun:
+        k.eventually(lambda: time.sleep(1) or begun(), seconds=60, what="a write that hangs")
+        installation.kill(PODS[2])
+        assert PODS[2] in says(installation, "Degraded", "True")
+        assert PODS[2] in says(installation, "Degraded", "True", "shardpool/shared")
+        installation.kill(PODS[1])
+        assert "no majority" in says(installation, "Ready", "False")
+        for pod in PODS[1:]:
+            installation.start_pod(pod)
+        says(installation, "Ready", "True")
+
+        def failure():
+            time.sleep(1)
+            return "has not responded to PATCH" in condition(installation, "Reconciled", "shardpool/shared").get("message", "")
+
+        k.eventually(failure, seconds=60, what="the condition Reconciled")
+    k.eventually(lambda: time.sleep(1) or condition(installation, "Reconciled")["status"] == "True", seconds=60, what="the end")
+
+
+def test_a_rejected_stream_and_a_pool_that_is_too_small_or_paused_say_so(installation):
+    installation.start("")
+    create_stream(installation, "orders", 1, 3)
+    stream = {
+        "apiVersion": "anabranch.dev/v1alpha1",
+        "kind": "DataStream",
+        "metadata": {"name": "lonely"},
+        "spec": {"pool": "absent"},
+    }
+    installation.apply(json.dumps(stream))
+    says(installation, "Valid", "False", "datastream/lonely")
+    soon("the status", lambda: "The stream cannot be created: ShardPool absent does not exist" in status(installation, "lonely"))
+
+    observe_stateful_set(installation)
+    patch_pool(installation, {"replicas": 1})
+    assert "factor 3 needs 3 pods" in says(installation, "ScalingLimited", "True", "shardpool/shared")
+    assert condition(installation, "Progressing", "shardpool/shared")["status"] == "False"
+
+    def not_reconciled():
+        return dict(
+            re.findall(r'^anabranch_operator_objects_not_reconciled\{.*kind="(\w+)".*\} (\d+)$', scrape(installation), re.M)
+        )
+
+    assert not_reconciled() == {"DataStream": "0", "ShardPool": "0"}
+    paused = "anabranch.dev/reconciliation-paused=true"
+    installation.kubectl("annotate", "shardpool/shared", paused, f"--namespace={installation.namespace}")
+    soon("the metrics count", lambda: not_reconciled() == {"DataStream": "1", "ShardPool": "1"})
+
+
+def test_a_stream_with_an_unknown_key_is_not_ready(installation):
+    installation.start("")
+    create_stream(installation, "orders", 1, 3)
+
+    def encrypt(encryption):
+        patch = json.dumps({"spec": {"encryption": encryption}})
+        installation.kubectl("patch", "datastream/orders", "--type=merge", "-p", patch, f"--namespace={installation.namespace}")
+
+    encrypt({"keyId": "typo"})
+    assert "no key for the key ID typo, so puts fail" in says(installation, "Ready", "False")
+    kinesis = k.client(installation)
+    with pytest.raises(kinesis.exceptions.KMSNotFoundException):
+        kinesis.put_record(StreamName="orders", PartitionKey="k", Data=b"x")
+    assert re.search(r"^orders .* ERROR: .*no key for the key ID typo", status(installation), re.M)
+    encrypt(None)
+    says(installation, "Ready", "True")
+    kinesis.put_record(StreamName="orders", PartitionKey="k", Data=b"x")
+
+
+def test_the_service_of_unreachable_pods_is_created_again(installation):
+    installation.start("")
+    create_stream(installation, "orders", 1, 1)
+    # Kubernetes would delete the endpoints with the Service.
+    installation.kubectl("delete", "service,endpointslice", "shared-shards", f"--namespace={installation.namespace}")
+    soon("the Service", lambda: get(installation, "services")["items"])
+
+
 def test_the_tables_follow_the_highest_replication_factor(installation):
     installation.start("")
     create_table(installation)
@@ -233,9 +370,13 @@ def test_status_and_the_console_work_without_the_tables(installation, tmp_path):
     installation.kill(of_tables)
     time.sleep(1)
     shown = status(installation, "orders")
-    assert f"Lease tables and pipes: No majority of the replicas is reachable, so puts and reads fail: {of_tables}" in shown
+    assert (
+        f"Lease tables and pipes: No majority of the replicas is reachable, so leases and checkpoints fail: {of_tables}" in shown
+    )
     assert "shardId-000000000000" in shown
     assert TABLES in status(installation, "--pods")
+    consumers = run(installation, "consumers")
+    assert consumers.returncode != 0 and f"{of_tables} is unreachable" in consumers.stderr, consumers.stderr
     assert ended.request("POST", "ListPodStatus", cookie=cookie)[0] == 401
     assert earlier.request("GET", "session")[0] == 401, "it may have ended too"
     console = signed_in(credentials.OWNER)
@@ -243,6 +384,38 @@ def test_status_and_the_console_work_without_the_tables(installation, tmp_path):
     levels = {it["PodName"]: it["Level"] for it in console.call("ListPodStatus")["Pods"]}
     assert levels == {pod: "Error" if pod == of_tables else "Ok" for pod in PODS}
 
+    left, forgotten = signed_in(credentials.OWNER), signed_in(credentials.OWNER)
+    of_outage = left.cookie
+    assert left.request("DELETE", "session")[0] == 204
+    assert left.request("GET", "session", cookie=of_outage)[0] == 401
+
     installation.start_pod(of_tables)
     soon("the earlier session continues", lambda: earlier.request("GET", "session")[0] == 200)
     assert ended.request("POST", "ListPodStatus", cookie=cookie)[0] == 401
+    assert left.request("GET", "session", cookie=of_outage)[0] == 401
+    of_outage = console.cookie
+    assert console.request("DELETE", "session")[0] == 204
+
+    installation.kill(of_tables)
+    assert console.request("GET", "session", cookie=of_outage)[0] == 401, "the next outage does not bring it back"
+    assert forgotten.request("GET", "session")[0] == 200
+
+
+@pytest.mark.timeout(1800)
+def test_the_conditions_of_many_streams_with_many_shards_follow_in_time(installation):
+    installation.start("")
+    patch_pool(installation, {"shardsPerPod": 1000})
+    # Each write of a shard costs every process time in proportion to the size of its stream.
+    sizes = {f"small-{number}": 1 for number in range(30)} | {f"large-{number}": 97 for number in range(rounds(1, 10))}
+    installation.apply("\n".join(manifest(name, size, 3) for name, size in sizes.items()))
+
+    def all_say(kind, expected):
+        return all(condition_of(it, kind).get("status") == expected for it in get(installation, "datastreams")["items"])
+
+    k.eventually(lambda: time.sleep(3) or all_say("Ready", "True"), seconds=1500, what="the streams")
+    installation.kill(PODS[2])
+    soon("all are degraded", lambda: all_say("Degraded", "True"))
+    installation.kill(PODS[1])
+    soon("none is ready", lambda: all_say("Ready", "False"))
+    installation.start_pod(PODS[1])
+    soon("all are ready", lambda: all_say("Ready", "True"))

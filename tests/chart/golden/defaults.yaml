@@ -283,6 +283,23 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: internal-tls
 ---
+# Source: anabranch/templates/worker/function-defaults.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-function-defaults
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+data:
+  AWS_DEFAULT_REGION: "us-east-1"
+---
 # Source: anabranch/templates/aggregated-roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -1255,10 +1272,19 @@ spec:
       expression: variables.code.?envFrom.orValue([])
     - name: volumes
       expression: variables.pod.?volumes.orValue([])
+    # Everything that can have `credentials` and `tls`.
+    - name: connections
+      expression: >-
+        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+    # The same fields as `DesiredPipe::secret_names`, and those of the function.
     - name: secrets
       expression: >-
-        [variables.target.?credentials, variables.target.?staging.credentials, variables.target.?password.name, variables.target.?accessKey.name]
+        [variables.target.?password.name, variables.target.?accessKey.name, variables.target.?apiKey.name, variables.target.?urlFrom.name]
         .map(it, string(it.orValue('')))
+        + variables.connections.map(it, string(it.?credentials.orValue('')))
+        + variables.connections.map(it, string(it.?tls.ca.name.orValue('')))
+        + variables.connections.map(it, string(it.?tls.clientCertificate.orValue('')))
+        + variables.target.?headers.orValue([]).map(it, string(it.?valueFrom.name.orValue('')))
         + variables.env.map(it, string(it.?valueFrom.secretKeyRef.name.orValue('')))
         + variables.envFrom.map(it, string(it.?secretRef.name.orValue('')))
         + variables.volumes.map(it, string(it.?secret.secretName.orValue('')))
@@ -1315,7 +1341,7 @@ spec:
         'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
     - reason: Forbidden
       expression: >-
-        !has(variables.spec.onFailure) || variables.readsAllSecrets
+        !variables.spec.?onFailure.stream.hasValue() || variables.readsAllSecrets
         || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.onFailure.stream).check('create').allowed()
       messageExpression: >-
         'the pipe writes to the stream ' + string(variables.spec.onFailure.stream) + ': you need `create` on datastreams/records with this name'

@@ -339,6 +339,16 @@ data:
               summary: 'Pipe {{ $labels.pipe }} does not process its records: kubectl get pipe {{ $labels.pipe }} shows why'
               runbook: docs/runbooks/pipe-not-ready.md
               console: '/console/pipes'
+          # The second part finds a series that begins above 0, which has no increase.
+          - alert: AnabranchPipeDeadLetters
+            expr: |
+              sum by (namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
+              or sum by (namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+            labels: {severity: warning}
+            annotations:
+              summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
+              runbook: docs/runbooks/pipe-dead-letters.md
+              console: '/console/pipes'
           - alert: AnabranchHotKey
             expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
             for: 2m
@@ -467,6 +477,23 @@ data:
             annotations:
               summary: 'The {{ $labels.certificate }} certificate {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
               runbook: docs/runbooks/certificate-expiring.md
+---
+# Source: anabranch/templates/worker/function-defaults.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-function-defaults
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+data:
+  AWS_DEFAULT_REGION: "us-east-1"
 ---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1301,7 +1328,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 3686a5ee21a9da3ca420c6e4375e9795819bf3ae5124caaa5969723b21a48dc0
+        checksum/config: 03b976b9de1291a614e6b84a83bf53c7de13d5947009384cd34bdc47c29eaadb
     spec:
       automountServiceAccountToken: false
       securityContext:

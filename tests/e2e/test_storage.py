@@ -29,7 +29,11 @@ def delete(installation: Installation, stream: str) -> None:
 def events(installation: Installation, name: str) -> dict[str, str]:
     """What was told of an object: sentences by reason."""
     found = installation.get("events.events.k8s.io")["items"]
-    return {it["reason"]: it.get("note", "") for it in found if it["regarding"].get("name") == name}
+    told: dict[str, list[str]] = {}
+    for event in found:
+        if event["regarding"].get("name") == name:
+            told.setdefault(event["reason"], []).append(event.get("note", ""))
+    return {reason: "\n".join(notes) for reason, notes in told.items()}
 
 
 def test_a_stream_that_comes_back_has_its_records_under_their_numbers(installation: Installation) -> None:

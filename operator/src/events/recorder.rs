@@ -1,5 +1,7 @@
 //! Sends events to the API server in a background task.
 
+use std::collections::HashMap;
+
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use tokio::sync::mpsc;
@@ -10,6 +12,8 @@ use super::{EventMessage, Severity};
 
 /// Enough for a burst of reshards of many streams. More events are dropped.
 const QUEUE_SIZE: usize = 1024;
+/// The texts whose repetitions are counted in one event. With more, the count starts again.
+const TEXTS_MAX: usize = 1024;
 /// Limits of the API server.
 const TEXT_BYTES_MAX: usize = 1024;
 const ACTION_BYTES_MAX: usize = 128;
@@ -26,15 +30,21 @@ impl EventRecorder {
         pod_name: &str,
         shutdown: CancellationToken,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let (queue, mut queued) = mpsc::channel(QUEUE_SIZE);
+        let (queue, mut queued) = mpsc::channel::<(_, EventMessage)>(QUEUE_SIZE);
         let reporter = Reporter {
             controller: "anabranch-operator".to_owned(),
             instance: Some(pod_name.to_owned()),
         };
-        let recorder = Recorder::new(client, reporter);
         let send_events = async move {
+            // A recorder takes all events of an object with one reason for repetitions, and keeps only the first text.
+            let mut recorders = HashMap::new();
             while let Some((object, message)) = queued.recv().await {
-                emit(&recorder, &object, message).await;
+                if recorders.len() >= TEXTS_MAX {
+                    recorders.clear();
+                }
+                let text = truncate(message.text.clone(), TEXT_BYTES_MAX);
+                let new = || Recorder::new(client.clone(), reporter.clone());
+                emit(recorders.entry(text).or_insert_with(new), &object, message).await;
             }
         };
         let send_events = async move {

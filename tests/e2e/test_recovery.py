@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import time
+from pathlib import Path
 
 import pytest
 
-from e2e.installation import Installation, Load
+from cluster.etcd import Etcd, find_etcdctl
+from e2e.installation import OPERATOR_LOOK_SECONDS, Installation, Load, install
 from e2e.test_replication import THREE, until_voters
 from e2e.test_storage import events, put
+from harness.cluster import Cluster
 
 Records = dict[str, list[tuple[int, str]]]
 ONE = {"replication": {"factor": 1}}
@@ -59,6 +62,20 @@ def until_serves(installation: Installation, stream: str, listed: list[dict], se
     assert installation.records(stream) == sent
     put_more(installation, stream, sent)
     assert installation.records(stream) == sent
+
+
+def create_table(installation: Installation, table: str, item: dict) -> str:
+    """Returns the name of the DataStream that replicates the tables."""
+    dynamodb = installation.client("dynamodb")
+    dynamodb.create_table(
+        TableName=table,
+        KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    dynamodb.put_item(TableName=table, Item=item)
+    (stream,) = installation.get("datastreams", "--selector", "anabranch.dev/internal")["items"]
+    return stream["metadata"]["name"]
 
 
 @pytest.mark.parametrize(("factor", "parts"), [(1, 2), pytest.param(3, 16, marks=pytest.mark.nightly)])
@@ -231,19 +248,72 @@ def test_a_released_volume_is_enough_with_a_claim_made_by_hand(installation: Ins
 def test_lease_tables_come_back_with_their_first_use(installation: Installation) -> None:
     dynamodb = installation.client("dynamodb")
     key, table = {"leaseKey": {"S": "shardId-000000000000"}}, {"TableName": "recovered"}
-    dynamodb.create_table(
-        **table,
-        KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],
-        AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}],
-        BillingMode="PAY_PER_REQUEST",
-    )
     item = key | {"checkpoint": {"S": "42"}}
-    dynamodb.put_item(**table, Item=item)
-    (stream,) = installation.get("datastreams", "--selector", "anabranch.dev/internal")["items"]
-    name = stream["metadata"]["name"]
+    name = create_table(installation, "recovered", item)
     installation.kubectl("patch", "datastream", name, "--type=merge", "--patch", '{"spec":{"deletionPolicy":"Retain"}}')
     lose_objects(installation, name)
 
     assert dynamodb.get_item(**table, Key=key, ConsistentRead=True)["Item"] == item
     installation.until("it is told", lambda: events(installation, name).get("RecoveredFromVolumes"))
     dynamodb.delete_table(**table)
+
+
+@pytest.mark.nightly
+def test_a_restore_under_load_keeps_every_acknowledged_record(installation: Installation) -> None:
+    spec = {"pool": "shared", **THREE}
+    installation.stream("busy", 1, **spec)
+    with Load(installation, "busy", producers=2) as load:
+        split(installation, "busy", 2)
+        listed = shards(installation, "busy")
+        lose_objects(installation, "busy")
+        installation.stream("busy", 2, deletionPolicy="Delete", **spec)
+        counts = {key: len(records) for key, records in load.acknowledged.items()}
+        installation.until("puts continue", lambda: all(len(load.acknowledged[key]) > counts[key] + 20 for key in counts))
+    # As for any stream that does not exist.
+    load.failures = [it for it in load.failures if "ResourceNotFoundException" not in str(it)]
+    load.check()
+    assert shards(installation, "busy") == listed
+
+
+@pytest.mark.nightly
+@pytest.mark.exclusive
+def test_a_snapshot_of_etcd_from_before_a_split_loses_no_shard(installation: Installation, tmp_path: Path) -> None:
+    cluster, etcdctl = installation.cluster, find_etcdctl()
+    if etcdctl is None:
+        pytest.skip("etcdctl comes from conda-forge")
+    etcd = Etcd(cluster.state, etcdctl)
+    installation.stream("snapshot", 1, **THREE)
+    sent = put(installation, "snapshot", 20)
+    etcd.save(tmp_path / "etcd.db")
+    split(installation, "snapshot", 2)
+    put_more(installation, "snapshot", sent)
+    listed = shards(installation, "snapshot")
+
+    etcd.restore(tmp_path / "etcd.db", cluster.programs, cluster.kubectl)
+    cluster.make_whole()
+    assert not objects(installation, "reshards", "snapshot"), "etcd went back"
+    installation.until("the children are back", lambda: installation.has_shards("snapshot", 2), 120)
+    until_serves(installation, "snapshot", listed, sent)
+
+
+@pytest.mark.nightly
+def test_lease_tables_continue_from_one_volume_of_three(cluster: Cluster) -> None:
+    """In an installation of its own: the shared pool loses two volumes."""
+    own = install(cluster, "forced-tables", "--set", "gateway.defaultReplicationFactor=3,gateway.replicas=1")
+    try:
+        dynamodb, key = own.client("dynamodb"), {"leaseKey": {"S": "shardId-000000000000"}}
+        name = create_table(own, "forced", key | {"checkpoint": {"S": "42"}})
+        until_voters(own, name, 3)
+        own.kubectl("delete", "--wait=false", *(f"{kind}shared-shards-{it}" for it in (1, 2) for kind in ("pvc/data-", "pod/")))
+
+        own.until("it is said", lambda: own.condition(name, "RecoveryNeeded"), 120)
+        time.sleep(OPERATOR_LOOK_SECONDS)
+        command = own.condition(name, "RecoveryNeeded")["message"].rpartition("kubectl ")[2]
+        own.kubectl(*command.split())
+        own.kubectl("wait", "--for=condition=Ready", "--timeout=120s", f"datastream/{name}")
+        until_voters(own, name, 3)
+        assert dynamodb.get_item(TableName="forced", Key=key, ConsistentRead=True)["Item"]["checkpoint"] == {"S": "42"}
+        dynamodb.put_item(TableName="forced", Item=key | {"checkpoint": {"S": "43"}})
+        own.until("nothing is needed", lambda: own.condition(name, "RecoveryNeeded") == {})
+    finally:
+        cluster.kubectl("delete", "namespace", own.namespace, "--wait=false")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import time
 
@@ -127,6 +128,40 @@ def test_a_pod_that_crashes_stops_a_rollout_and_may_be_drained(installation: Ins
             installation.until_rolled_out(pool)
     assert replaced(installation, "crashing", before) == {"crashing-shards-2"}
     load.check()
+
+
+@pytest.mark.nightly
+def test_an_image_that_no_node_can_get_stops_after_one_pod_until_it_is_reverted(installation: Installation) -> None:
+    installation.stream("unpulled", 2, **THREE)
+    before = pods(installation, "unpulled")
+    image = installation.get("shardpool", "unpulled")["status"]["image"]
+    with Load(installation, "unpulled") as load:
+        installation.upgrade("operator.extraArgs={--shard-image=localhost/anabranch:missing}")
+        try:
+            message = until_reconciled(installation, "unpulled", "RolloutBlocked")
+            assert re.search(r"unpulled-shards-2 cannot start \((ErrImage|ImagePull)", message), message
+            time.sleep(A_WHILE_SECONDS)
+            assert replaced(installation, "unpulled", before) == {"unpulled-shards-2"}
+            assert installation.get("shardpool", "unpulled")["status"]["image"] == image
+            assert [installation.condition("unpulled", it)["status"] for it in ("Ready", "Degraded")] == ["True", "True"]
+        finally:
+            done = installation.run_helm("rollback")
+        assert done.returncode == 0, done.stderr
+        until_reconciled(installation, "unpulled", "AsExpected")
+        for pool in ("unpulled", "shared"):
+            installation.until_rolled_out(pool)
+    assert replaced(installation, "unpulled", before) == {"unpulled-shards-2"}
+    load.check()
+
+
+@pytest.mark.nightly
+def test_a_pod_that_admission_rejects_blocks_a_rollout(installation: Installation) -> None:
+    installation.stream("rejected", 1, **THREE)
+    change(installation, "rejected", {"priorityClassName": "missing"})
+    assert "rejected-shards-2 cannot be created" in until_reconciled(installation, "rejected", "RolloutBlocked")
+    change(installation, "rejected", {"priorityClassName": None})
+    until_reconciled(installation, "rejected", "AsExpected")
+    installation.until_rolled_out("rejected")
 
 
 @pytest.mark.nightly

@@ -1,1 +1,1 @@
-CREATE TABLE posts (id int PRIMARY KEY, text text, rating double precision, sentiment double precision);
+CREATE TABLE posts (id int PRIMARY KEY, text text, rating real, sentiment real);

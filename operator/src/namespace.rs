@@ -165,7 +165,7 @@ impl Tasks {
             let stream = Some(stream.as_str());
             match error {
                 Some(error) => {
-                    failures.record(stream, STREAM_TASKS, &with_causes(error), Instant::now())
+                    failures.record(stream, STREAM_TASKS, &with_causes(error), Instant::now());
                 }
                 None => failures.end(stream, STREAM_TASKS),
             }
@@ -223,11 +223,9 @@ impl Namespace {
         }
         let (events, send_events) =
             EventRecorder::new(client.clone(), &options.pod_name, tasks.shutdown.clone());
-        tasks.spawn(watch_reshards(
-            events.clone(),
-            Arc::clone(&catalog),
-            Arc::clone(&self.failures),
-        ));
+        let failures = Arc::clone(&self.failures);
+        let reshards = watch_reshards(events.clone(), Arc::clone(&catalog), Arc::clone(&failures));
+        tasks.spawn(reshards);
         tasks.spawn(send_events);
         let known_addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
         tasks.follow_addresses(client.clone(), self.name.clone(), &known_addresses);
@@ -241,7 +239,6 @@ impl Namespace {
             logs: Arc::clone(&remote) as Arc<dyn ShardLogs>,
             entropy: Arc::clone(&entropy),
         };
-        let failures = Arc::clone(&self.failures);
         let replicas = ReplicaController::new(
             Arc::clone(&catalog),
             Arc::clone(&remote),
@@ -354,7 +351,7 @@ async fn reconcile_streams_and_pools(
         let changes = Box::pin(async {
             restore_shards(catalog, streams).await;
             let decisions = streams::reconcile(streams, before).await;
-            let conditions = pools::reconcile(pools, &decisions.placements).await;
+            let conditions = Box::pin(pools::reconcile(pools, &decisions.placements)).await;
             (decisions, conditions)
         });
         let (decisions, conditions) = reporting_health(streams, pools, before, changes).await;

@@ -225,7 +225,7 @@ impl Kinesis {
             let (head, body) = self.read(operation, response, sender).await?;
             Err(self.service_error(operation, &head, &body))
         };
-        self.with_deadline(operation, opening).await
+        self.with_deadline(operation, Box::pin(opening)).await
     }
 
     async fn send_with_retries<I: Serialize>(
@@ -275,7 +275,7 @@ impl Kinesis {
                 Err(self.service_error(operation, &head, &body))
             }
         };
-        self.with_deadline(operation, exchange).await
+        self.with_deadline(operation, Box::pin(exchange)).await
     }
 
     async fn with_deadline<T>(

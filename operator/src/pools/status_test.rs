@@ -69,13 +69,13 @@ fn status_of(observed: &ObservedPool, health: &HealthReport) -> ShardPoolStatus 
 
 #[test]
 fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
-    let (observed, mut observer) = (pool_in(&["a", "b", "c"]), Observer::new());
-    let healthy = observer.rounds(3);
+    let (observed, mut monitor) = (pool_in(&["a", "b", "c"]), Observer::new());
+    let healthy = monitor.rounds(3);
     let before = status_of(&observed, &healthy);
     assert_eq!(reason(&before, ConditionType::Ready), Reason::AsExpected);
-    let emptied = observer.pods.values_mut().take(2);
+    let emptied = monitor.pods.values_mut().take(2);
     emptied.for_each(|it| it.replicas.clear());
-    let lost = observer.rounds(3);
+    let lost = monitor.rounds(3);
     let after = status_of(&observed, &lost);
     assert_eq!(reason(&after, ConditionType::Ready), Reason::DiskLost);
 

@@ -147,9 +147,9 @@ pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
         parts.push(format!("{} more shards", lost.len() - NAMED_MAX));
     }
     let earliest = sorted.first().filter(|it| !is_complete(it)).map(end);
-    let loss = match earliest.and_then(|it| Time::from_millis(it.as_millis()).ok()) {
+    let warning = match earliest.and_then(|it| Time::from_millis(it.as_millis()).ok()) {
         Some(time) => format!("Records from {time} on may be lost, also acknowledged ones"),
         None => "These logs are closed and complete".to_owned(),
     };
-    format!("{}. {loss}", parts.join("; "))
+    format!("{}. {warning}", parts.join("; "))
 }

@@ -118,8 +118,8 @@ impl AwsSigner {
         headers.insert("x-amz-content-sha256", hash.expect("hexadecimal digits"));
         let signer = Signer::new(self.credentials.get().await?.into(), self.scope.clone());
         let now = AmzDate::from_system_time(SystemTime::now());
-        let signed = signer.sign(method, &uri, headers, body, now);
-        signed.map_err(|error| wrong(format!("cannot sign the request: {error}")))
+        let result = signer.sign(method, &uri, headers, body, now);
+        result.map_err(|error| wrong(format!("cannot sign the request: {error}")))
     }
 }
 

@@ -57,7 +57,7 @@ impl Decoder {
     }
 
     /// Appends the documents in `data`, or none with an error. A control message of `CloudWatch` Logs has none.
-    pub(crate) fn decode(&self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), String> {
+    pub(crate) fn decode(self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), String> {
         if self.0 == Decoding::None {
             documents.push(data);
             return Ok(());

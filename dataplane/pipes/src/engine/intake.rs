@@ -45,7 +45,7 @@ impl Intake {
 
     /// Adds the user records that pass the filter to `found`.
     pub(crate) fn split(&self, shard: &Text, record: Record, found: &mut Vec<Decoded>) {
-        let Some(decoder) = &self.decoder else {
+        let Some(decoder) = self.decoder else {
             let record = self.filter.apply(record);
             found.extend(record.map(|it| UserRecord::whole(shard, it).into()));
             return;
@@ -99,7 +99,7 @@ impl Intake {
             return vec![with_data(record, data).into()];
         }
         let length = data.len();
-        let documents = documents(&self.after_transform, data);
+        let documents = documents(self.after_transform, data);
         let count = documents.len();
         let pieces = documents.into_iter().zip(0..).enumerate();
         let pieces = pieces.map(|(index, ((data, error), piece))| Decoded {
@@ -116,7 +116,7 @@ impl Intake {
 
     /// The user records in a dead letter that could not be decoded.
     pub(crate) fn split_again(&self, record: &UserRecord) -> Vec<Decoded> {
-        let Some(decoder) = &self.decoder else {
+        let Some(decoder) = self.decoder else {
             return vec![record.clone().into()];
         };
         let pieces = documents(decoder, record.data.clone()).into_iter().zip(0..);
@@ -151,7 +151,7 @@ impl From<UserRecord> for Decoded {
 }
 
 /// The documents in `data`, or the data itself with the reason why it has none.
-fn documents(decoder: &Decoder, data: Blob) -> Vec<(Blob, Option<String>)> {
+fn documents(decoder: Decoder, data: Blob) -> Vec<(Blob, Option<String>)> {
     let mut documents = Vec::new();
     match decoder.decode(data.clone(), &mut documents) {
         Ok(()) => documents.into_iter().map(|it| (it, None)).collect(),

@@ -142,7 +142,7 @@ impl Encoder {
             match content {
                 Content::Lines(added) => bytes.extend_from_slice(&line(added, record)?),
                 Content::Rows(mapper) => {
-                    mapper.row(record)?.write_json(mapper.columns(), &mut bytes)
+                    mapper.row(record)?.write_json(mapper.columns(), &mut bytes);
                 }
                 Content::Raw | Content::Parquet(_) => {
                     bytes.extend_from_slice(record.data.as_ref());

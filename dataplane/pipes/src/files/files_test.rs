@@ -109,7 +109,7 @@ fn a_type_stays_once_a_file_has_it() {
 fn the_columns_have_a_bound() {
     let mut inference = Inference::default();
     let results = (0..1_001).map(|n| admit(&mut inference, format!("{{\"k{n}\":1}}")));
-    assert_eq!(results.filter(Result::is_ok).count(), 1_000);
+    assert_eq!(results.flatten().count(), 1_000);
 }
 
 #[test]

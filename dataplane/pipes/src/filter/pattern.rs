@@ -117,7 +117,7 @@ impl Pattern {
         // All fields must match within the same element of a list.
         let is_list = |it: &&Found<'_>| it.path.is_none() && it.value.kind() == Kind::List;
         let mut has_elements = false;
-        let in_list = found.iter().filter(is_list).any(|list| {
+        let matches_element = found.iter().filter(is_list).any(|list| {
             any_item(list.value, |value| {
                 has_elements = true;
                 self.matches_fields(&[Found { path: None, value }])
@@ -125,7 +125,7 @@ impl Pattern {
         });
         let others: Vec<_> = found.iter().filter(|it| !is_list(it)).cloned().collect();
         let is_all_seen = has_elements && others.is_empty();
-        in_list || (!is_all_seen && self.matches_fields(&others))
+        matches_element || (!is_all_seen && self.matches_fields(&others))
     }
 
     fn matches_fields(&self, found: &[Found<'_>]) -> bool {

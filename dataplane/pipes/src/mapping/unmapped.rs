@@ -45,7 +45,11 @@ impl UnmappedFields {
         } else {
             ""
         };
-        let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
+        let names = names
+            .iter()
+            .map(String::as_str)
+            .collect::<Vec<_>>()
+            .join(", ");
         let values = if total == 1 { "value" } else { "values" };
         Some(format!("{total} {values} had no column: {names}{more}"))
     }

@@ -24,8 +24,8 @@ where
     F: Future<Output = Result<(), DeliveryError>>,
 {
     for offset in 0..batch.records.len() {
-        let sent = send(batch.part(offset, offset + 1)).await;
-        sent.map_err(|error| after(offset, error))?;
+        let result = send(batch.part(offset, offset + 1)).await;
+        result.map_err(|error| after(offset, error))?;
     }
     Ok(())
 }

@@ -133,12 +133,12 @@ fn updated(
     let mut secret = stored.clone();
     let data = secret.data.get_or_insert_with(BTreeMap::new);
     // Pods still use the certificate of an emptied Secret, so a renewal replaces it.
-    let lost = last
+    let removed = last
         .and_then(|it| it.data.as_ref()?.get(STATE))
         .filter(|_| !data.contains_key(STATE));
     let state = data
         .get(STATE)
-        .or(lost)
+        .or(removed)
         .map(|it| serde_json::from_slice::<State>(&it.0));
     let state = state.transpose().map_err(|_| {
         // The parser's message could quote a key.
@@ -150,7 +150,7 @@ fn updated(
     let question = Question {
         now,
         step_seconds: settings.internal_tls_renewal_step.into(),
-        is_renewal_requested: lost.is_some() || stored.annotations().contains_key(RENEW),
+        is_renewal_requested: removed.is_some() || stored.annotations().contains_key(RENEW),
     };
     let state = State::after(state, &question, || {
         issue(&settings.internal_tls.name(), now)
@@ -164,7 +164,7 @@ fn updated(
     // A request during a renewal waits: the next key may have been exposed together with the current one.
     if !was_renewing {
         annotations.remove(RENEW);
-    } else if lost.is_some() {
+    } else if removed.is_some() {
         annotations.insert(RENEW.to_owned(), true.to_string());
     }
     Ok(secret)

@@ -3,6 +3,8 @@
 tests/chart gives the same manifests to a real API server.
 """
 
+import re
+
 import pytest
 import yaml
 
@@ -24,8 +26,22 @@ HARMLESS = {
     # Whole numbers are accepted too.
     "string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 "
     "&& quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0",
+    # They restrict only fields that no release has: sns, webhook, onFailure.s3, apiKey, aws, upsert and indexDate.
+    "self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "
+    "has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))",
+    "!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "
+    "has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || "
+    "has(self.to.webhook) || has(self.to.sns)",
+    "has(self.stream) != has(self.s3)",
+    "!(has(self.username) && has(self.apiKey)) && !(has(self.aws) && (has(self.username) || has(self.apiKey)))",
+    "!(has(self.upsert) && has(self.indexDate))",
     # Text for people.
     "Manual: requested by this object",
+}
+#: Rules that reject a manifest which gave a wrong result. docs/upgrading.md names each.
+CORRECTIONS = {
+    # Each dead letter failed again, and made the next one.
+    "!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream",
 }
 #: The grammar of Kubernetes' quantities. It replaces the rule `isQuantity`, which cannot read a field without a type.
 QUANTITY = r"^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$"
@@ -53,6 +69,9 @@ def restrictions(path, old, new):
         new = {**new, "type": "string", "x-kubernetes-int-or-string": None}
     if old.get("type") == "string" and ".resources." in path and new.get("pattern") == QUANTITY and "type" not in new:
         new = {"type": "string", "maxLength": new["maxLength"]}
+    became_pattern = "enum" in old and "pattern" in new
+    if became_pattern and all(re.search(new["pattern"], it) and len(it) <= new["maxLength"] for it in old["enum"]):
+        new = {key: value for key, value in new.items() if key not in ("pattern", "maxLength")}
     yield from (f"{path}: another {key}" for key in SAME if old.get(key) != new.get(key))
     # The default of an object repeats those of its fields.
     if "properties" not in old and old.get("default") != new.get("default") and str(new.get("default")) not in HARMLESS:
@@ -66,7 +85,8 @@ def restrictions(path, old, new):
     rules = [{it["rule"] for it in schema.get("x-kubernetes-validations", ())} for schema in (old, new)]
     # A rule for objects that have a new field applies to no released manifest.
     guards = tuple(f"!has(self.{name}) || " for name in set(new.get("properties", ())) - set(old.get("properties", ())))
-    yield from (f"{path}: the new rule {rule}" for rule in rules[1] - rules[0] - HARMLESS if not rule.startswith(guards))
+    added = rules[1] - rules[0] - HARMLESS - CORRECTIONS
+    yield from (f"{path}: the new rule {rule}" for rule in added if not rule.startswith(guards))
     for name, field in old.get("properties", {}).items():
         yield from restrictions(f"{path}.{name}", field, new.get("properties", {}).get(name))
     for key in ("items", "additionalProperties"):

@@ -383,7 +383,7 @@ impl Faults {
         if !self.has_three_complete_copies() {
             return;
         }
-        self.state.set_replicas_stable(false);
+        self.state.disturb_replicas();
         let pod = self.pod_hosts[pod_index].name.to_string();
         trace::note(|| format!("fault: {pod} crashes and its disk is lost"));
         sim.crash(pod.as_str());
@@ -529,7 +529,7 @@ impl Faults {
     }
 
     fn assign_pods(&self, shard: anabranch_domain::ShardId, pods: Vec<PodName>) {
-        self.state.set_replicas_stable(false);
+        self.state.disturb_replicas();
         self.state.catalog.assign(shard, pods);
     }
 
@@ -582,7 +582,7 @@ impl Faults {
 
     /// Submits a user's change to the catalog, which may reject it.
     fn change(&self, change: &Change) {
-        self.state.set_replicas_stable(false);
+        self.state.disturb_replicas();
         match self.state.catalog.commit_now(change) {
             Ok(()) => trace::note(|| format!("fault: {change:?}")),
             Err(refused) => trace::note(|| format!("rejected: {refused}")),

@@ -69,7 +69,7 @@ pub(crate) async fn create_stream(
 }
 
 async fn reconcile_replicas(state: &SharedState, remote: &RemoteShards) {
-    let snapshot = state.catalog.snapshot();
+    let (snapshot, disturbances) = (state.catalog.snapshot(), state.disturbances());
     let is_serving = |stream: &Stream| stream.is_serving();
     if !state.catalog.stream().as_deref().is_some_and(is_serving) {
         return;
@@ -99,7 +99,7 @@ async fn reconcile_replicas(state: &SharedState, remote: &RemoteShards) {
         }
     }
     let is_newest = placement(&state.catalog.snapshot()) == placement(&snapshot);
-    state.set_replicas_stable(are_stable && is_newest);
+    state.set_replicas_stable(are_stable && is_newest && state.disturbances() == disturbances);
 }
 
 /// The desired pods of all shards.

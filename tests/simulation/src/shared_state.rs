@@ -1,7 +1,7 @@
 //! State shared by all parts of a simulation: the recorded history, the catalog, and the current phase.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_domain::PodName;
@@ -33,6 +33,8 @@ pub(crate) struct SharedState {
     phase: AtomicU8,
     /// Whether all voters were on the desired disks at the last reconcile.
     are_replicas_stable: AtomicBool,
+    /// Counts the faults that make the result of a running reconcile out of date.
+    disturbances: AtomicU64,
     audit: Mutex<Audit>,
 }
 
@@ -51,6 +53,7 @@ impl SharedState {
             disks,
             phase: AtomicU8::new(Phase::Setup as u8),
             are_replicas_stable: AtomicBool::new(false),
+            disturbances: AtomicU64::new(0),
             audit: Mutex::default(),
         })
     }
@@ -71,6 +74,15 @@ impl SharedState {
 
     pub(crate) fn are_replicas_stable(&self) -> bool {
         self.are_replicas_stable.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn disturbances(&self) -> u64 {
+        self.disturbances.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn disturb_replicas(&self) {
+        self.disturbances.fetch_add(1, Ordering::Relaxed);
+        self.set_replicas_stable(false);
     }
 
     pub(crate) fn set_replicas_stable(&self, are_stable: bool) {

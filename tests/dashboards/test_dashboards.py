@@ -6,6 +6,7 @@ import json
 import math
 import re
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -15,6 +16,7 @@ from dashboards.traffic import STREAM, Traffic
 from harness import kinesis as k
 from harness.kinesis import eventually
 from harness.server import Server
+from pipes.stand_ins import StandIn
 
 DASHBOARDS = {path.stem: json.loads(path.read_text()) for path in (ROOT / "charts/anabranch/dashboards").glob("*.json")}
 #: The label of `anabranch standalone`, as the page about monitoring sets it.
@@ -61,11 +63,10 @@ kind: Pipe
 metadata: {{name: copier}}
 spec: {{stream: orders, to: {{stream: {{name: copies, endpoint: '{endpoint}'}}}}}}
 ---
-# The admin port refuses the records, because it has no such path.
 apiVersion: anabranch.dev/v1alpha1
 kind: Pipe
 metadata: {{name: refused}}
-spec: {{stream: copies, retry: {{attempts: 1}}, to: {{http: {{url: 'http://127.0.0.1:{admin_port}/none'}}}}}}
+spec: {{stream: copies, retry: {{attempts: 1}}, to: {{http: {{url: '{rejecting}'}}}}}}
 """
 
 
@@ -85,10 +86,11 @@ def server() -> Iterator[Server]:
 def prometheus(installation: Installation, server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
     """Scrapes all processes while they are under load."""
     pods = [(NAMESPACE, pod, port) for pod, port in installation.admin_ports.items()]
-    with Prometheus(tmp_path_factory.mktemp("prometheus")) as prometheus:
+    rejecting = StandIn(lambda _: (400, {}, "invalid"))
+    with closing(rejecting), Prometheus(tmp_path_factory.mktemp("prometheus")) as prometheus:
         prometheus.start(with_rules([*pods, (SINGLE_SERVER, "anabranch", server.admin_port)]))
         installation.start(prometheus.url)
-        installation.apply(MANIFEST.format(endpoint=installation.endpoint, admin_port=server.admin_port))
+        installation.apply(MANIFEST.format(endpoint=installation.endpoint, rejecting=rejecting.url))
         kinesis = k.client(server)
         kinesis.create_stream(StreamName=STREAM, ShardCount=1)
         k.wait_active(kinesis, STREAM)

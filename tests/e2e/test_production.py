@@ -48,7 +48,7 @@ def shell(installation: Installation, directory: Path, script: str) -> str:
 def production(cluster: Cluster, tmp_path: Path) -> Iterator[Installation]:
     """The installation of all stories has loaded the image."""
     page = (CHART.parents[1] / "docs" / "production.md").read_text()
-    prepare, install = (
+    prepare, install, _ = (
         re.sub(r"^\$ ", "", it, flags=re.MULTILINE) for it in re.findall(r"```console\n(.*?)```", page, re.DOTALL)
     )
     (tmp_path / "charts").symlink_to(CHART.parent)

@@ -147,7 +147,7 @@ PARTS = (
         "dashboards",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 dashboards",
         Lane.WAITING,
-        (*KUBERNETES, "tests/dashboards"),
+        (*KUBERNETES, "tests/dashboards", "tests/pipes/stand_ins.py"),
         (*BUILT, "kubernetes"),
         nightly=True,
     ),

@@ -57,7 +57,7 @@ class WithOwnKey(Installation):
 
 
 @pytest.fixture
-def installation(cluster, tmp_path) -> Iterator[Installation]:
+def with_key_file(cluster, tmp_path) -> Iterator[Installation]:
     """With a key file, which must exist before the pods."""
     cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
     make_namespace(cluster, "key-rotation")
@@ -99,7 +99,8 @@ def test_a_gateway_generates_the_keys_of_a_rendered_chart(cluster) -> None:
 
 @pytest.mark.nightly
 @pytest.mark.timeout(700)
-def test_all_keys_rotate_under_load(installation: Installation, tmp_path) -> None:
+def test_all_keys_rotate_under_load(with_key_file: Installation, tmp_path) -> None:
+    installation = with_key_file
     update_key_file, rotate_access_key, rotate_token_key = blocks("key-rotation.md", "console")
     installation.stream("orders", 1, pool="shared", replication={"factor": 3})
     installation.stream("copy", 1, pool="shared")

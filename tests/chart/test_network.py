@@ -76,6 +76,7 @@ class Network:
         wanted = (settings["operator-namespace"], peers)
         (built,) = (it["built"] for it in OPERATOR if (it["operatorNamespace"], it["settings"].get("monitoring-peers")) == wanted)
         self.pods |= {name: Pod(NAMESPACE, **pod) for name, pod in built["pods"].items()}
+        self.pods["other-pool"] = Pod(NAMESPACE, {**self.pods["shard"].labels, "anabranch.dev/pool": "other"})
         self.policies += [(NAMESPACE, policy) for policy in built["policies"]]
 
     def allows(self, flow: str) -> bool:
@@ -117,9 +118,10 @@ def flows(sources: str, targets: str, ports: str) -> list[str]:
 
 def required(api: str = "4567", operator: str = "operator") -> list[str]:
     return [
-        # Also for AssumeRoleWithWebIdentity.
+        # Also for AssumeRoleWithWebIdentity, and for the tables, through which workers coordinate.
         *flows("shop worker test function", "gateway", api),
-        *flows(f"gateway shard {operator}", "shard", "4569"),
+        # Between pools: for moves, and for the check of a pod that starts.
+        *flows(f"gateway shard other-pool {operator}", "shard", "4569"),
         "worker function 9002",
         *flows("worker function", "target", "443 5432"),
         *flows("monitoring", f"gateway worker shard {operator}", "9567"),

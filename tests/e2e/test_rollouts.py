@@ -111,6 +111,28 @@ def test_no_second_pod_stops_while_one_has_no_node(installation: Installation) -
 
 
 @pytest.mark.nightly
+@pytest.mark.exclusive
+def test_without_an_operator_a_drain_waits_for_an_emptied_pod(installation: Installation) -> None:
+    installation.stream("unattended", 2, **THREE)
+    with Load(installation, "unattended") as load:
+        installation.until("a drain may take a pod", lambda: may_evict(installation, "unattended-shards-0"))
+        installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=0")
+        try:
+            operator = ("pods", "--selector", "app.kubernetes.io/component=operator")
+            installation.until("no operator runs", lambda: not installation.get(*operator)["items"])
+            assert installation.get("poddisruptionbudget", "unattended-shards")["spec"]["maxUnavailable"] == 1
+            installation.kubectl("delete", "pvc/data-unattended-shards-2", "pod/unattended-shards-2")
+            emptied = ("pods", "--field-selector=metadata.name=unattended-shards-2,status.phase=Running")
+            installation.until("the emptied pod runs", lambda: installation.get(*emptied)["items"], 120)
+            time.sleep(A_WHILE_SECONDS)
+            assert not may_evict(installation, "unattended-shards-0")
+        finally:
+            installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=1")
+        installation.until("the pod is filled", lambda: may_evict(installation, "unattended-shards-0"), 120)
+    load.check()
+
+
+@pytest.mark.nightly
 def test_a_pod_that_crashes_stops_a_rollout_and_may_be_drained(installation: Installation) -> None:
     """A flag that the shard pods reject has the effect of an image that does not start."""
     installation.stream("crashing", 2, **THREE)

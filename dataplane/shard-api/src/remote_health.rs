@@ -9,8 +9,9 @@ use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tonic::{Response, Status};
 
 use crate::proto::facts_response::Outcome;
+use crate::proto::refused::Reason;
 use crate::remote::{Client, RemoteShards};
-use crate::responses::{describe, within};
+use crate::responses::{ShardResponse as _, describe, within};
 use crate::{messages, proto as pb};
 
 /// A pod answers from memory. One that takes longer counts as unreachable.
@@ -20,11 +21,6 @@ const CONCURRENT_CALLS: usize = 64;
 const ALL_CALLS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl RemoteShards {
-    /// The key ids with which `pod` can encrypt. `None` if it has a default key, or does not tell.
-    pub async fn key_ids(&self, pod: &PodName) -> Option<Vec<String>> {
-        Some(self.describe_pod(pod).await.ok()?.key_ids?.ids)
-    }
-
     /// The error says why the pod did not answer.
     pub async fn pod_report(&self, pod: &PodName) -> Result<PodReport, String> {
         let mut client = self.client(pod).map_err(|status| describe(&status))?;
@@ -39,6 +35,10 @@ impl RemoteShards {
             let replicas = within(ALL_CALLS_TIMEOUT, calls.map_ok(Response::new)).await;
             described.replicas = replicas.map_err(|status| describe(&status))?;
         }
+        let logs = described.shards.iter().zip(&described.replicas);
+        let loading = logs.filter(|(_, facts)| is_loading(facts));
+        let loading = loading.filter_map(|(shard, _)| messages::uid_from(&shard.uid).ok());
+        let loading = loading.collect();
         let logs = described.shards.iter().zip(described.replicas);
         let replicas = logs.filter_map(|(shard, facts)| {
             Some((messages::uid_from(&shard.uid).ok()?, replica_from(facts)))
@@ -52,6 +52,8 @@ impl RemoteShards {
             is_unwritable: described.is_unwritable,
             silent_peers: silent_peers.filter_map(|pod| pod.parse().ok()).collect(),
             replicas: replicas.collect(),
+            loading,
+            key_ids: described.key_ids.map(|it| it.ids),
         })
     }
 }
@@ -68,6 +70,10 @@ async fn ask_one_by_one(
         }
     });
     calls.buffered(CONCURRENT_CALLS).try_collect().await
+}
+
+fn is_loading(response: &pb::FactsResponse) -> bool {
+    (response.refused()).is_some_and(|it| it.reason() == Reason::RetryLater)
 }
 
 fn replica_from(response: pb::FactsResponse) -> Option<ReplicaReport> {

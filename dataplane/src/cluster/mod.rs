@@ -5,6 +5,7 @@
 
 mod access;
 mod catalog_copy;
+mod catch_up;
 mod gateway;
 mod generated_secrets;
 mod options;

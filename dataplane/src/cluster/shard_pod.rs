@@ -1,11 +1,10 @@
 //! The composition root of `anabranch shard`: serves the shards on one disk over gRPC.
 //!
 //! The pod reads the list of its shards from its own disk, so it starts without the Kubernetes API. It needs the
-//! catalog only for retention periods and shard settings.
+//! catalog only for retention periods, shard settings and its readiness.
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
@@ -25,7 +24,7 @@ use anabranch_shard::{
     ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
     ShardSketches, StoreMetrics, Throttles, record_load_history,
 };
-use anabranch_shard_api::{KeyFile, KeyRotation, KnownAddresses};
+use anabranch_shard_api::{KeyFile, KeyRotation, KnownAddresses, PodAddresses, RemoteShards};
 use anabranch_state::LocalStates;
 use anabranch_store::Store;
 use anyhow::Context;
@@ -36,6 +35,7 @@ use tracing::{info, warn};
 
 use super::ShardOptions;
 use super::catalog_copy::{copy_catalog, trim_orphaned_logs};
+use super::catch_up::Readiness;
 use crate::closed_store::{ClosedStore, Owner};
 use crate::preflight::check_ports;
 use crate::standalone::assemble::{account, open_and_answer_probes, restore_tables, shard_limits};
@@ -91,7 +91,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
     let mut pages = admin(Arc::clone(&store), shards, store_metrics.clone(), registry);
-    let is_serving = not_ready_until_set(&mut pages);
+    let readiness = Readiness::guard(&mut pages);
     let pages = pages.service_with_liveness(AdminPages::new(), liveness(Arc::clone(&store)));
     if let Some(address) = options.admin_listen {
         let connections =
@@ -120,7 +120,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         &options,
         &served,
         &manifest,
-        known,
+        (known, connector_for(tls.as_ref()), readiness),
         keeper,
         limits,
         &store_metrics,
@@ -138,7 +138,6 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         .add_service(replicas.into_service())
         .serve_with_incoming_shutdown(incoming(listener, tls, connections), ending);
     let serving = tokio::spawn(serving);
-    is_serving.store(true, Ordering::Relaxed);
     info!(listen = %listening, pod = %options.pod, "ready");
     let signal = signal.await?;
     info!(signal, "stopping");
@@ -203,20 +202,6 @@ fn served_shards(
     });
     served.export(metrics)?;
     Ok(served)
-}
-
-/// Fails `/readyz` until the returned flag is set. A rollout stops the next pod as soon as this one is ready.
-fn not_ready_until_set(admin: &mut anabranch_process::Admin) -> Arc<AtomicBool> {
-    let is_serving = Arc::new(AtomicBool::new(false));
-    let (flag, readiness) = (Arc::clone(&is_serving), Arc::clone(&admin.readiness));
-    admin.readiness = Arc::new(move || {
-        if flag.load(Ordering::Relaxed) {
-            readiness()
-        } else {
-            Err("the pod is starting".to_owned())
-        }
-    });
-    is_serving
 }
 
 /// The guarded clock of this pod. The majority of the pods that share shards with it overrules its system clock.
@@ -322,8 +307,8 @@ async fn stop_leading(shards: Arc<ShardRegistry>) {
     shards.transfer_leadership().await;
 }
 
-/// Starts the tasks that follow the catalog, delete expired records and check the disk. Without a catalog no record
-/// expires.
+/// Starts the tasks that follow the catalog, decide the readiness, delete expired records and check the disk. Without a
+/// catalog no record expires.
 #[allow(
     clippy::too_many_arguments,
     reason = "the composition root passes every component once"
@@ -332,7 +317,7 @@ async fn start_background_tasks(
     options: &ShardOptions,
     served: &Arc<ServedShards>,
     manifest: &Arc<ShardManifest>,
-    known: Arc<KnownAddresses>,
+    (known, connector, readiness): (Arc<KnownAddresses>, Arc<dyn Connector>, Readiness),
     keeper: ClockKeeper,
     limits: anabranch_domain::quota::Limits,
     store_metrics: &StoreMetrics,
@@ -349,6 +334,8 @@ async fn start_background_tasks(
     let client = super::client().await?;
     let (asked, of) = (client.clone(), options.cluster.namespace.clone());
     let (own, registry) = (options.pod.clone(), Arc::clone(&served.registry));
+    let addresses = PodAddresses::Known(Arc::clone(&known));
+    let pods = RemoteShards::with_connector(connector, addresses, KeyFile::none().ring());
     let finding = async move {
         follow_pod_addresses(asked, &of, |pods| {
             let was_deleted = known.pods().contains(&own) && !pods.contains_key(&own);
@@ -371,6 +358,8 @@ async fn start_background_tasks(
         ends.clone(),
     ));
     tasks.spawn(keeper.run(Arc::clone(&catalog) as _, ends.clone()));
+    let catching_up = readiness.follow_catch_up(options.pod.clone(), Arc::clone(&catalog), pods);
+    tasks.spawn(ends.clone().run_until_cancelled_owned(catching_up));
     let copying = copy_catalog(Arc::clone(&catalog), Arc::clone(manifest));
     tasks.spawn(ends.clone().run_until_cancelled_owned(copying));
     tasks.spawn(ends.clone().run_until_cancelled_owned(trim_orphaned_logs(

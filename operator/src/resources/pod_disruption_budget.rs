@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{metadata, selector};
 
-/// Allows one eviction at a time, and none unless the pool `tolerates_eviction`: a pod is ready before it has caught up.
+/// Allows one eviction at a time, and none unless the pool `tolerates_eviction`: a ready pod can fall behind.
 pub fn pod_disruption_budget(pool: &ShardPool, tolerates_eviction: bool) -> Value {
     let unavailable_max = match pool.spec.disruption_budget {
         Some(DisruptionBudget::Disabled) => json!("100%"),

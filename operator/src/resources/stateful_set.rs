@@ -230,7 +230,8 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         ],
         // Replaying a large write-ahead log takes time. A migration can take longer, and answers `/healthz` meanwhile.
         "startupProbe": { "httpGet": probe("/healthz"), "periodSeconds": 1, "failureThreshold": 300 },
-        "readinessProbe": { "httpGet": probe("/readyz"), "periodSeconds": 5 },
+        // A pod becomes ready when it has caught up, and a rollout waits for that.
+        "readinessProbe": { "httpGet": probe("/readyz"), "periodSeconds": 1, "failureThreshold": 10 },
         "livenessProbe": { "httpGet": probe("/healthz"), "periodSeconds": 10, "failureThreshold": 6 },
         "resources": resources_or(&pool.spec.pods.resources, settings.defaults.shard_resources.as_ref()),
         "securityContext": {

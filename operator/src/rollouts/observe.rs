@@ -32,7 +32,15 @@ pub(crate) fn rollout_pods(
         let pod = pods.iter().find(|pod| pod.name_any() == name.as_str());
         let is_outdated = |pod: &Pod| current.is_some() && pod.labels().get(REVISION) != current;
         RolloutPod {
-            state: pod.map_or(PodState::Missing, state),
+            state: match pod.map_or(PodState::Missing, state) {
+                // It has restarted earlier, and is catching up now.
+                PodState::Stuck(_)
+                    if health.is_reachable(&name) && pod.is_some_and(has_started) =>
+                {
+                    PodState::NotReady
+                }
+                state => state,
+            },
             is_outdated: pod.is_some_and(is_outdated),
             is_reachable: health.is_reachable(&name),
             is_incompatible: is_incompatible(
@@ -78,6 +86,15 @@ pub(super) fn state(pod: &Pod) -> PodState {
     failure(status).map_or(PodState::NotReady, PodState::Stuck)
 }
 
+/// Whether all containers run and have passed their startup probes.
+fn has_started(pod: &Pod) -> bool {
+    let containers = pod
+        .status
+        .as_ref()
+        .and_then(|it| it.container_statuses.as_ref());
+    containers.is_some_and(|all| all.iter().all(|it| it.started == Some(true)))
+}
+
 /// Why a pod that is not ready cannot start.
 fn failure(status: &PodStatus) -> Option<String> {
     let describe = |reason: &String, message: Option<&String>| {
@@ -106,6 +123,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::health::fixture::{Observer, pod};
 
     fn state_of(status: &Value) -> PodState {
         state(&serde_json::from_value(json!({ "metadata": {}, "status": status })).expect("a pod"))
@@ -137,5 +155,25 @@ mod tests {
         ] {
             assert_eq!(state_of(&status), state);
         }
+    }
+
+    #[test]
+    fn a_pod_that_answers_after_earlier_restarts_is_only_catching_up() {
+        let spec = json!({ "replicas": 1, "selector": {}, "template": {} });
+        let set = json!({ "metadata": { "name": "p" }, "spec": spec });
+        let set = serde_json::from_value(set).expect("a set");
+        let mut status = container(2, &json!({ "running": {} }));
+        status["containerStatuses"][0]["started"] = json!(true);
+        let running = json!({ "metadata": { "name": "p-0" }, "status": status });
+        let pods = [serde_json::from_value(running).expect("a pod")];
+        let state = |health| {
+            rollout_pods(&set, &pods, &health, |_| false)
+                .remove(0)
+                .state
+        };
+        let mut observer = Observer::new();
+        assert_eq!(state(observer.rounds(1)), PodState::NotReady);
+        observer.pods.remove(&pod(0));
+        assert!(matches!(state(observer.rounds(1)), PodState::Stuck(_)));
     }
 }

@@ -306,3 +306,66 @@ fn only_the_leaders_full_disk_refuses_writes() {
     assert_eq!(low(0).health().writes, Writes::StorageLow);
     assert_eq!(low(1).health().writes, Writes::Accepted);
 }
+
+#[test]
+fn a_log_that_is_not_read_yet_differs_from_one_that_cannot_be_read() {
+    let unread = |it: &mut PodReport| drop(it.replicas.insert(SHARD, None));
+    let health = Group::of(3)
+        .with_pods(&[1, 2], unread)
+        .with_pods(&[2], |it| it.loading.extend([SHARD]))
+        .health();
+    assert_eq!(
+        health.describe_faults(),
+        "p-1 cannot use its log, p-2 is starting"
+    );
+    assert_eq!(health.writes, Writes::NoMajority);
+}
+
+fn catch_up_of(ordinal: u64, groups: &[Group]) -> CatchUp {
+    let healths: Vec<_> = groups.iter().map(Group::health).collect();
+    let assigned = groups.iter().map(|it| it.assigned.as_slice());
+    catch_up(&pod(ordinal), &assigned.zip(&healths).collect::<Vec<_>>())
+}
+
+fn behind(size: u64, ordinals: &[u64]) -> Group {
+    Group::of(size).with(ordinals, |it| it.next_ordinal = 5)
+}
+
+#[test]
+fn a_pod_is_not_ready_while_a_drain_of_another_would_cost_a_majority() {
+    let without_its_vote = Group::of(3).with(&[0, 1, 2], |it| it.voters.truncate(2));
+    for lagging in [
+        Group::of(3).with_new_disks(&[2]),
+        behind(3, &[2]),
+        without_its_vote,
+    ] {
+        let groups = [Group::of(3), lagging];
+        assert_eq!(catch_up_of(2, &groups), CatchUp::Pending(1));
+        assert_eq!(catch_up_of(1, &groups), CatchUp::Done);
+    }
+}
+
+#[test]
+fn a_pod_does_not_wait_where_that_cannot_help() {
+    assert_eq!(catch_up_of(0, &[]), CatchUp::Done, "the first start");
+    for group in [
+        Group::of(3),
+        Group::of(3).without(&[2]),
+        Group::of(3).with_new_disks(&[0, 1]),
+        Group::of(1).with_new_disks(&[0]),
+    ] {
+        assert_eq!(catch_up_of(0, &[group]), CatchUp::Done);
+    }
+}
+
+#[test]
+fn a_pod_that_a_shard_needs_is_ready_so_that_the_budget_protects_it() {
+    let alone = Group::of(3).without(&[0, 1]);
+    assert_eq!(catch_up_of(2, &[alone]), CatchUp::Needed);
+    let last_follower = behind(3, &[2]).without(&[1]);
+    assert_eq!(catch_up_of(2, &[last_follower]), CatchUp::Needed);
+    // Either may stop, but both could be evicted at once.
+    let groups = [behind(5, &[1, 2]), Group::of(3)];
+    assert_eq!(catch_up_of(2, &groups[..1]), CatchUp::Pending(1));
+    assert_eq!(catch_up_of(2, &groups), CatchUp::Needed);
+}

@@ -9,6 +9,7 @@
 
 mod assess;
 mod expected_logs;
+mod readiness;
 mod report;
 mod shard_health;
 
@@ -17,5 +18,6 @@ mod health_test;
 
 pub use assess::{ShardQuestion, assess, highest_ordinal};
 pub use expected_logs::{has_logs, pods_with_replicas, shards_with_logs};
+pub use readiness::{CatchUp, catch_up};
 pub use report::{PodReport, ReplicaReport};
 pub use shard_health::{ShardHealth, Voter, VoterState, Writes};

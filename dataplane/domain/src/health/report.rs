@@ -16,8 +16,12 @@ pub struct PodReport {
     pub is_unwritable: bool,
     /// The other voters of its shards that do not answer this pod. Earlier releases report none.
     pub silent_peers: BTreeSet<PodName>,
-    /// Every log on the disk. `None` for one that the pod cannot read.
+    /// Every log on the disk. `None` for one that the pod cannot read, or has not read yet.
     pub replicas: BTreeMap<ShardUid, Option<ReplicaReport>>,
+    /// The logs that the pod has not read since its start.
+    pub loading: BTreeSet<ShardUid>,
+    /// The key IDs with which the pod can encrypt. `None` if it has a default key, or is of an earlier release.
+    pub key_ids: Option<Vec<String>>,
 }
 
 /// A shard as one replica knows it.

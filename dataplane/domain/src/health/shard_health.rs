@@ -33,6 +33,8 @@ pub enum VoterState {
     Behind,
     /// Its pod answers, but does not follow the leader, or does not answer it.
     Disconnected,
+    /// Its pod has not read the log yet.
+    Starting,
     /// Its pod cannot read the log, or cannot write to its disk.
     Failed,
     /// Its pod does not answer.
@@ -82,14 +84,24 @@ impl ShardHealth {
     ///
     /// An unreachable pod counts as one that may still serve clients.
     pub fn may_stop(&self, pod: &PodName) -> bool {
-        let has_vote = self
-            .voter(pod)
-            .is_some_and(|it| it.state != VoterState::LogLost);
-        let is_replicated = self.voters.len().max(self.assigned) >= REPLICAS_TO_TOLERATE_A_STOP;
-        if !has_vote || !is_replicated || self.writes >= Writes::MajorityLost {
-            return true;
-        }
-        let others = self.caught_up_voters().filter(|voter| voter.pod != *pod);
+        !self.has_vote(pod)
+            || !self.can_tolerate_a_stop()
+            || self.has_majority_without(|it| it == pod)
+    }
+
+    pub(super) fn has_vote(&self, pod: &PodName) -> bool {
+        self.voter(pod)
+            .is_some_and(|it| it.state != VoterState::LogLost)
+    }
+
+    /// Whether waiting can lead to a state in which any one pod may stop.
+    pub(super) fn can_tolerate_a_stop(&self) -> bool {
+        self.voters.len().max(self.assigned) >= REPLICAS_TO_TOLERATE_A_STOP
+            && self.writes < Writes::MajorityLost
+    }
+
+    pub(super) fn has_majority_without(&self, is_stopped: impl Fn(&PodName) -> bool) -> bool {
+        let others = self.caught_up_voters().filter(|it| !is_stopped(&it.pod));
         others.count() * 2 > self.voters.len()
     }
 
@@ -128,6 +140,7 @@ impl fmt::Display for VoterState {
             Self::CaughtUp => "is caught up",
             Self::Behind => "is behind",
             Self::Disconnected => "is cut off from the leader",
+            Self::Starting => "is starting",
             Self::Failed => "cannot use its log",
             Self::Unreachable => "is unreachable",
             Self::LogLost => "has lost its log",

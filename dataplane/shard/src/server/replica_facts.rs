@@ -18,14 +18,20 @@ pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts
     }
 }
 
-/// Neither reads the disk nor starts a group. A pod keeps the state of every readable log in memory.
+/// Neither reads the disk nor starts a group. A pod loads every log after its start, and keeps its state in memory.
 pub(super) fn facts_in_memory(registry: &ShardRegistry, shard: &pb::Shard) -> pb::FactsResponse {
     let handle = messages::uid_from(&shard.uid).ok();
-    let facts = handle.and_then(|uid| registry.get(uid)).and_then(|handle| {
+    let handle = handle.and_then(|uid| registry.get(uid));
+    let facts = handle.as_ref().and_then(|handle| {
         let summary = handle.journal().with_shard(ShardSummary::of)?;
-        Some(Outcome::Facts(facts_of(&handle, &summary)))
+        Some(Outcome::Facts(facts_of(handle, &summary)))
     });
-    let not_loaded = || Outcome::Refused(refused(Reason::Failed, "the log is not loaded"));
+    let reason = if handle.is_some_and(|it| it.has_load_failed()) {
+        Reason::Failed
+    } else {
+        Reason::RetryLater
+    };
+    let not_loaded = || Outcome::Refused(refused(reason, "the log is not loaded"));
     pb::FactsResponse {
         outcome: Some(facts.unwrap_or_else(not_loaded)),
     }

@@ -1,0 +1,75 @@
+//! Keeps a shard pod from being ready until its replicas have caught up. Nothing is routed by readiness: it is for drains.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use anabranch_catalog::Catalog as _;
+use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_domain::PodName;
+use anabranch_domain::health::{CatchUp, catch_up};
+use anabranch_process::{Admin, Clock as _, SystemClock};
+use anabranch_shard_api::{RemoteShards, ShardClient as _};
+use tokio::time::sleep;
+use tracing::info;
+
+const CATALOG_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Each check asks every shard pod.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Why the pod is not ready, apart from its store.
+#[derive(Clone)]
+pub(super) struct Readiness(Arc<Mutex<Result<(), String>>>);
+
+impl Readiness {
+    /// Fails `/readyz` until [`Self::follow_catch_up`] allows it.
+    pub(super) fn guard(admin: &mut Admin) -> Self {
+        let own = Self(Arc::new(Mutex::new(Err("the pod is starting".to_owned()))));
+        let (state, of_store) = (Arc::clone(&own.0), Arc::clone(&admin.readiness));
+        admin.readiness = Arc::new(move || {
+            of_store()?;
+            state.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        });
+        own
+    }
+
+    fn set(&self, state: Result<(), String>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = state;
+    }
+
+    /// Returns when the pod has caught up. From then on, only the operator notices that it falls behind.
+    pub(super) async fn follow_catch_up(
+        self,
+        pod: PodName,
+        catalog: Arc<KubernetesCatalog>,
+        pods: RemoteShards,
+    ) {
+        // An empty volume does not know which replicas it lacks.
+        self.set(Err(
+            "the Kubernetes API has not listed the shards".to_owned()
+        ));
+        while !catalog.is_listed() {
+            sleep(CATALOG_POLL_INTERVAL).await;
+        }
+        self.set(Err("the replicas are being checked".to_owned()));
+        loop {
+            match observe(&pod, &catalog, &pods).await {
+                CatchUp::Pending(count) => {
+                    self.set(Err(format!("{count} replicas are not caught up")));
+                }
+                CatchUp::Needed => self.set(Ok(())),
+                CatchUp::Done => break,
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+        info!("replicas caught up");
+        self.set(Ok(()));
+    }
+}
+
+async fn observe(pod: &PodName, catalog: &KubernetesCatalog, pods: &RemoteShards) -> CatchUp {
+    let snapshot = catalog.snapshot();
+    let health = pods.health(&snapshot, SystemClock.now()).await;
+    let shards = snapshot.streams.values().flat_map(|it| it.shards.values());
+    let shards = shards.filter_map(|it| Some((&it.replicas[..], health.shards.get(&it.uid)?)));
+    catch_up(pod, &shards.collect::<Vec<_>>())
+}

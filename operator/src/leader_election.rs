@@ -8,6 +8,8 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use anabranch_catalog_kube::LEASE_DURATION;
+pub use anabranch_catalog_kube::LEASE_NAME;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -15,10 +17,6 @@ use kube::api::{ObjectMeta, PostParams};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
-/// Name of the Lease in each managed namespace.
-pub const LEASE_NAME: &str = "anabranch-operator";
-/// A holder loses the Lease if it does not renew it for this long.
-const LEASE_DURATION: Duration = Duration::from_secs(15);
 /// A holder stops if it has not renewed the Lease for this long, which is before another candidate may take it.
 const RENEW_DEADLINE: Duration = Duration::from_secs(12);
 /// For one attempt. The Kubernetes client itself waits forever.

@@ -22,6 +22,7 @@ mod issuer_keys;
 mod merge_patch;
 mod object_name;
 mod objects;
+mod operator_lease;
 mod pipes;
 mod pod_addresses;
 mod projection;
@@ -32,6 +33,7 @@ mod replicas;
 mod restore;
 mod scaling;
 mod secrets;
+mod shard_health;
 mod shard_limits;
 mod token_review;
 mod watch_objects;
@@ -48,9 +50,9 @@ use std::time::Duration;
 
 pub use adopt_orphans::{PoolShard, RetainedShard};
 use anabranch_catalog::autoscaler::ScalingReport;
-use anabranch_catalog::{Catalog, CatalogError, effective_limits};
+use anabranch_catalog::{Catalog, CatalogError, RecoveryNeeded, effective_limits};
 use anabranch_crds::DataStream;
-use anabranch_crds::condition::{ConditionStatus, ConditionType, find};
+use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find};
 use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_domain::catalog::{Account, Change, ObjectKey, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
@@ -63,12 +65,14 @@ use futures_util::future::BoxFuture;
 pub use issuer_keys::issuer_keys;
 pub use kube::Client;
 use kube::ResourceExt;
+pub use operator_lease::{LEASE_DURATION, LEASE_NAME};
 pub use pipes::{PipeObject, Pipes};
 pub use pod_addresses::follow_pod_addresses;
 pub use recover::{ShardObjects, ShardOrigin};
 pub use release_tls::follow_tls_removal;
 pub use restore::Restored;
 pub use secrets::{LabelledSecret, fill_secret, follow_secret, follow_secrets};
+pub use shard_health::{HEALTH_WRITES_MAX, ShardHealthUpdate};
 pub use token_review::TokenReviews;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -136,6 +140,7 @@ struct Shared {
     synced: watch::Sender<bool>,
     /// Held from the validation of a change to its last write.
     write_lock: tokio::sync::Mutex<()>,
+    operator_lease: Mutex<Option<operator_lease::SeenLease>>,
 }
 
 /// The objects, with an index of `DataStream` objects by stream name.
@@ -177,6 +182,7 @@ impl KubernetesCatalog {
             newest: ArcSwap::from_pointee(snapshot),
             synced: watch::Sender::new(false),
             write_lock: tokio::sync::Mutex::new(()),
+            operator_lease: Mutex::default(),
         };
         Self {
             shared: Arc::new(shared),
@@ -532,6 +538,10 @@ impl Catalog for KubernetesCatalog {
         self.shared.is_watching()
     }
 
+    fn is_operator_down(&self) -> bool {
+        self.has_operator_lease_expired()
+    }
+
     /// Without a pool for new streams, each gets new pods.
     fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
         let pool = self.shared.config.new_streams.pool.as_deref();
@@ -552,6 +562,17 @@ impl Catalog for KubernetesCatalog {
         let status = view.object_of(&stream.name)?.status.as_ref()?;
         let valid = find(&status.conditions, ConditionType::Valid)?;
         (valid.status == ConditionStatus::False).then(|| valid.message.clone())
+    }
+
+    fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded> {
+        let view = self.shared.view();
+        let conditions = &view.object_of(&stream.name)?.status.as_ref()?.conditions;
+        let needed = find(conditions, ConditionType::RecoveryNeeded)?;
+        let ready = find(conditions, ConditionType::Ready);
+        (needed.status != ConditionStatus::False).then(|| RecoveryNeeded {
+            message: needed.message.clone(),
+            is_stopped: ready.is_some_and(|it| it.reason == Reason::Unsafe),
+        })
     }
 
     fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {

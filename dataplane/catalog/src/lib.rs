@@ -27,6 +27,14 @@ pub use resharding::Executor;
 pub use tasks::Reconciler;
 use tokio::sync::watch;
 
+/// The condition `RecoveryNeeded` of a stream, unless it is false.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryNeeded {
+    pub message: String,
+    /// Whether the stream serves nothing until then.
+    pub is_stopped: bool,
+}
+
 /// Desired state that can be read, changed and watched.
 pub trait Catalog: Send + Sync + 'static {
     /// The newest durable state. The call is cheap. A request uses one snapshot throughout.
@@ -42,6 +50,11 @@ pub trait Catalog: Send + Sync + 'static {
     /// API, an object that is missing in the snapshot may exist.
     fn is_current(&self) -> bool {
         true
+    }
+
+    /// Whether the operator's Lease has expired, as far as this process sees. A single server has no operator.
+    fn is_operator_down(&self) -> bool {
+        false
     }
 
     /// When a single server opened its data directory, which may be an older copy than the one it served before. `None`
@@ -62,6 +75,11 @@ pub trait Catalog: Send + Sync + 'static {
 
     /// Why the manifest of the stream is not applied, if the operator has rejected it.
     fn rejection(&self, _stream: &Stream) -> Option<String> {
+        None
+    }
+
+    /// What the operator reports about records on the volumes that the stream does not serve.
+    fn recovery_needed(&self, _stream: &Stream) -> Option<RecoveryNeeded> {
         None
     }
 

@@ -115,7 +115,8 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
     }
     streams.sort_by(|one, other| {
         let traffic = |it: &StreamStatus| it.rates.incoming_bytes + it.rates.outgoing_bytes;
-        let by_level = other.health.level.cmp(&one.health.level);
+        let rank = |it: &StreamStatus| (it.health.level, !it.health.is_shared);
+        let by_level = rank(other).cmp(&rank(one));
         by_level.then_with(|| traffic(other).total_cmp(&traffic(one)))
     });
     let left_out = streams.len().saturating_sub(STREAMS_MAX);
@@ -316,6 +317,7 @@ mod tests {
             worst_consumer: None,
             has_unknown_lag: false,
             health: Health {
+                is_shared: false,
                 level,
                 text: "Text.".to_owned(),
             },
@@ -332,6 +334,10 @@ mod tests {
              b       2       2.9 MiB/s  -    -    Text.\n\
              a       2       10 B/s     -    -    Text."
         );
+        let mut without_tables = stream("a", Level::Error, 10.0);
+        without_tables.health.is_shared = true;
+        let text = overview(vec![without_tables, stream("down", Level::Error, 0.0)]);
+        assert!(text.contains("HEALTH\ndown"), "{text}");
         let many = vec![stream("a", Level::Ok, 0.0); 1_041];
         assert!(overview(many).ends_with("\n… and 1,001 more; `--output json` shows all"));
     }

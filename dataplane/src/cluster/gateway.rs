@@ -64,6 +64,8 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let services = services(&options, &catalog, shards, &client, &registry, &process).await?;
     let followed = Arc::clone(&catalog);
     process.spawn_background(async move { followed.follow().await });
+    let (followed, asked) = (Arc::clone(&catalog), client.clone());
+    process.spawn_background(async move { followed.follow_operator(asked).await });
     process.spawn_background(save_catalog(state_cache.clone(), Arc::clone(&catalog)));
     maintain(&services, &process);
 
@@ -192,6 +194,7 @@ async fn services(
         token_key,
         states: Arc::clone(&shards) as Arc<dyn StateClient>,
         lags: anabranch_consumers::LagCache::default(),
+        invocation_ids: anabranch_gateway::InvocationIds::default(),
         offers_tables: options.tables,
         shards,
         keys,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anabranch_catalog::RecoveryNeeded;
 use anabranch_catalog::autoscaler::ScalingReport;
 use anabranch_domain::catalog::StreamStatus;
 
@@ -25,6 +26,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) status: StreamStatus,
     /// Why the manifest of the stream is not applied.
     pub(crate) rejection: Option<&'a str>,
+    pub(crate) recovery: Option<&'a RecoveryNeeded>,
     pub(crate) retention_hours: u32,
     pub(crate) rates: Rates,
     pub(crate) shards: &'a [ShardStatus],
@@ -38,7 +40,8 @@ pub(crate) struct Facts<'a> {
 /// All problems, the worst first.
 pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let rejected = facts.rejection.map(|text| rejected(facts.status, text));
-    let mut problems = Vec::from_iter(rejected.or_else(|| lifecycle(facts.status)));
+    let mut problems = Vec::from_iter(facts.recovery.map(recovery_needed));
+    problems.extend(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
     problems.extend(write_load(facts));
     let retention = Duration::from_secs(u64::from(facts.retention_hours) * 3_600);
@@ -61,6 +64,7 @@ pub(crate) fn health(facts: &Facts<'_>, problems: &[Problem]) -> Health {
         return Health {
             level: worst.level,
             text: worst.text.clone(),
+            is_shared: false,
         };
     }
     let slowest = facts.consumers.iter().filter_map(|it| it.lag);
@@ -82,6 +86,7 @@ pub(crate) fn health(facts: &Facts<'_>, problems: &[Problem]) -> Health {
     Health {
         level: Level::Ok,
         text,
+        is_shared: false,
     }
 }
 
@@ -127,6 +132,21 @@ fn rejected(status: StreamStatus, reason: &str) -> Problem {
         level,
         text: format!("{effect}: {reason}."),
         advice: "`kubectl describe datastream` shows this as the condition Valid.".to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    }
+}
+
+fn recovery_needed(needed: &RecoveryNeeded) -> Problem {
+    Problem {
+        level: if needed.is_stopped {
+            Level::Error
+        } else {
+            Level::Warning
+        },
+        text: sentence(&needed.message),
+        advice: "`kubectl describe datastream` shows this as the condition RecoveryNeeded."
+            .to_owned(),
         screen: Screen::Stream,
         name: None,
     }
@@ -375,6 +395,7 @@ mod tests {
         Facts {
             status: StreamStatus::Active,
             rejection: None,
+            recovery: None,
             retention_hours: 24,
             rates: Rates {
                 incoming_records: 900.0,

@@ -27,7 +27,7 @@ use anabranch_consumers::ConsumerLag;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
-use anabranch_shard_api::{ServerProblem, ShardClient};
+use anabranch_shard_api::ShardClient;
 pub use details::describe_stream;
 pub use history::{HistoryRange, describe_history};
 pub use overview::{consider_possible_consumers, consumers, list_streams};
@@ -35,6 +35,8 @@ pub use pipes::pipes;
 pub use pods::list_pods;
 pub use search::{SearchError, SearchInput, search};
 pub use shard::describe_shard;
+
+use crate::servers::Servers;
 
 /// Where the facts come from.
 #[derive(Clone, Copy)]
@@ -56,13 +58,16 @@ pub struct Readers<'a> {
 }
 
 impl Sources<'_> {
-    /// What is wrong with pods and shards.
-    async fn server_problems(&self, readers: &Readers<'_>) -> Vec<ServerProblem> {
+    /// What is wrong with pods, shards, the tables and the operator.
+    async fn server_problems(&self, readers: &Readers<'_>) -> Servers {
         let health = self.shards.health(self.snapshot, self.now);
         let (health, of_pods) = tokio::join!(health, self.shards.server_problems(self.snapshot));
-        let problems = of_pods.into_iter().chain(pods::shard_problems(&health));
-        let problems = problems.chain(servers::unknown_keys(self.snapshot, self.keys));
-        servers::with_tables(self.snapshot, problems.collect(), readers.unavailable)
+        let mut problems = of_pods;
+        problems.extend(pods::shard_problems(self.snapshot, &health));
+        problems.extend(servers::unknown_keys(self.snapshot, self.keys));
+        let mut shared = servers::of_tables(self.snapshot, &problems, readers.unavailable);
+        shared.extend(self.catalog.is_operator_down().then(servers::operator_down));
+        Servers { problems, shared }
     }
 
     /// The limits of a shard of `stream`.

@@ -7,15 +7,14 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind, ShardLag};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{LoadPeriod, Resolution, ShardUid};
-use anabranch_shard_api::ServerProblem;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
 use crate::hot_keys::heaviest_share;
-use crate::servers::with_problems;
+use crate::servers::{Servers, with_problems};
 use crate::shapes::{
-    Consumer, ConsumerKind, ConsumerShard, Lag, Level, Pipe, Problem, ShardStatus, StreamStatus,
-    WorstConsumer,
+    Consumer, ConsumerKind, ConsumerShard, Health, Lag, Level, Pipe, Problem, ShardStatus,
+    StreamStatus, WorstConsumer,
 };
 use crate::{Readers, Sources, open_shards, traffic};
 
@@ -120,7 +119,7 @@ pub(crate) async fn status(
     shards: &[ShardStatus],
     consumers: &[Consumer],
     pipes: &[Pipe],
-    servers: &[ServerProblem],
+    servers: &Servers,
 ) -> (StreamStatus, Vec<Problem>) {
     let periods = stream.shards.values();
     let periods = periods.filter_map(|shard| histories.get(&shard.uid));
@@ -133,7 +132,9 @@ pub(crate) async fn status(
         None => None,
     };
     let rejection = sources.catalog.rejection(stream);
+    let recovery = sources.catalog.recovery_needed(stream);
     let facts = Facts {
+        recovery: recovery.as_ref(),
         rejection: rejection.as_deref(),
         hot_key_share,
         status: stream.status,
@@ -163,7 +164,10 @@ pub(crate) async fn status(
             lag,
         }),
         has_unknown_lag,
-        health: health(&facts, &problems),
+        health: Health {
+            is_shared: (problems.first()).is_some_and(|it| servers.shared.contains(it)),
+            ..health(&facts, &problems)
+        },
     };
     (status, problems)
 }

@@ -4,12 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::health::{ShardHealth, VoterState, Writes};
 use anabranch_domain::{PodName, Timestamp};
 use anabranch_shard_api::{ClusterHealth, ServerProblem};
 
-use crate::servers::REQUESTS_FAIL;
 use crate::shapes::{Level, PodList, PodStatus, Replica, ShardFault};
 
 /// The worst are listed. More are counted.
@@ -41,7 +40,7 @@ pub fn list_pods(
                 pod.caught_up += u32::from(voter.state == VoterState::CaughtUp);
                 pod.leaders += u32::from(health.leader.as_ref() == Some(&voter.pod));
             }
-            faults.extend(problem(health).map(|problem| ShardFault {
+            faults.extend(problem(stream, health).map(|problem| ShardFault {
                 stream_name: stream.name.as_str().to_owned(),
                 shard_id: shard.id.to_string(),
                 level: if problem.is_error {
@@ -114,13 +113,23 @@ pub(crate) fn replicas(cluster: &ClusterHealth, shard: &Shard) -> Vec<Replica> {
     replicas.collect()
 }
 
-pub(crate) fn shard_problems(cluster: &ClusterHealth) -> impl Iterator<Item = ServerProblem> {
-    let shards = cluster.shards.iter();
-    shards.filter_map(|(uid, health)| Some(problem(health)?.in_shard(*uid)))
+pub(crate) fn shard_problems(catalog: &Snapshot, cluster: &ClusterHealth) -> Vec<ServerProblem> {
+    let mut problems = Vec::new();
+    for stream in catalog.streams.values() {
+        problems.extend(stream.shards.values().filter_map(|shard| {
+            Some(problem(stream, cluster.shards.get(&shard.uid)?)?.in_shard(shard.uid))
+        }));
+    }
+    problems
 }
 
 /// A full disk is reported as a problem of its pod.
-fn problem(health: &ShardHealth) -> Option<ServerProblem> {
+fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
+    let effect = if stream.name.is_internal() {
+        "leases and checkpoints fail"
+    } else {
+        "puts and reads fail"
+    };
     let faults = health.describe_faults();
     Some(match health.writes {
         Writes::Accepted | Writes::StorageLow if health.is_fully_replicated() => return None,
@@ -133,15 +142,15 @@ fn problem(health: &ShardHealth) -> Option<ServerProblem> {
             "Do not stop another pod of this shard until this ends. `anabranch status --pods` shows all pods.",
         ),
         Writes::NoLeader => ServerProblem::error(
-            format!("No leader is elected, so {REQUESTS_FAIL}."),
+            format!("No leader is elected, so {effect}."),
             "If this lasts, check the network between the shard pods.",
         ),
         Writes::NoMajority => ServerProblem::error(
-            format!("No majority of the replicas is reachable, so {REQUESTS_FAIL}: {faults}."),
+            format!("No majority of the replicas is reachable, so {effect}: {faults}."),
             "Bring these pods back, and keep their volumes. `anabranch status --pods` shows all pods.",
         ),
         Writes::MajorityLost => ServerProblem::error(
-            format!("Most replicas are lost, so {REQUESTS_FAIL}: {faults}."),
+            format!("Most replicas are lost, so {effect}: {faults}."),
             "Restore the volumes, or recover from the remaining replica: see the condition DataLost of the DataStream.",
         ),
         Writes::Lost => ServerProblem::error(

@@ -11,8 +11,14 @@ use crate::shapes::{Level, Problem, Screen};
 const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their positions there. Puts and gets of streams do not need \
     the tables. If the log is damaged, replace the volume if another pod has an intact replica, and otherwise restore a backup. If most \
     volumes are lost, `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
-/// What a shard without a majority means for its stream.
-pub(crate) const REQUESTS_FAIL: &str = "puts and reads fail";
+
+/// What is wrong outside the streams.
+pub(crate) struct Servers {
+    /// Of pods and shards.
+    pub(crate) problems: Vec<ServerProblem>,
+    /// Of the tables and the operator. Every stream has them: only the tables know which streams have consumers.
+    pub(crate) shared: Vec<Problem>,
+}
 
 /// A problem for each open shard of the streams whose key id has no key in `keys`.
 pub(crate) fn unknown_keys(catalog: &Snapshot, keys: &KeyFile) -> Vec<ServerProblem> {
@@ -32,41 +38,55 @@ pub(crate) fn unknown_keys(catalog: &Snapshot, keys: &KeyFile) -> Vec<ServerProb
     problems
 }
 
-/// Adds the problems of the tables as problems of all streams: only the tables know which streams have consumers.
-pub(crate) fn with_tables(
+/// The problems of the tables among `servers`. `unavailable` says why they cannot be read.
+pub(crate) fn of_tables(
     catalog: &Snapshot,
-    mut servers: Vec<ServerProblem>,
+    servers: &[ServerProblem],
     unavailable: Option<&str>,
-) -> Vec<ServerProblem> {
+) -> Vec<Problem> {
     let internal = catalog.streams.values().filter(|it| it.name.is_internal());
-    let causes = internal.flat_map(|stream| by_cause(stream, &servers));
-    let faults = causes
-        .flat_map(BTreeMap::into_values)
-        .map(|fault| ServerProblem {
-            is_error: fault.is_error,
-            ..ServerProblem::warning(
-                format!(
-                    "Lease tables and pipes: {}",
-                    text(fault).replace(REQUESTS_FAIL, "leases and checkpoints fail")
-                ),
-                TABLES_ADVICE,
-            )
-        });
+    let causes = internal.flat_map(|stream| by_cause(stream, servers));
+    let faults = causes.flat_map(BTreeMap::into_values).map(|fault| {
+        let level = if fault.is_error {
+            Level::Error
+        } else {
+            Level::Warning
+        };
+        (level, format!("Lease tables and pipes: {}", text(fault)))
+    });
     let unavailable = unavailable.map(|why| {
-        ServerProblem::error(
+        (
+            Level::Error,
             format!("Consumers and pipes are unknown. {why}"),
-            TABLES_ADVICE,
         )
     });
-    let of_tables: Vec<_> = faults.chain(unavailable).collect();
-    servers.extend(of_tables);
-    servers
+    let problems = faults.chain(unavailable).map(|(level, text)| Problem {
+        level,
+        text,
+        advice: TABLES_ADVICE.to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    });
+    problems.collect()
 }
 
-/// Adds the problems of the processes that store records of `stream` to `others`. The worst is first.
+pub(crate) fn operator_down() -> Problem {
+    Problem {
+        level: Level::Warning,
+        text: "No operator is seen to run, so the conditions in Kubernetes are outdated.".to_owned(),
+        advice: "Puts and gets continue, and this status is current. Streams are not created or scaled, and lost replicas are not \
+            replaced. Check the pods of the operator, and the Kubernetes API."
+            .to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    }
+}
+
+/// Adds the problems of the processes that store records of `stream` to `others`. The worst is first, and at each
+/// level the shared ones are last.
 pub(crate) fn with_problems(
     stream: &Stream,
-    servers: &[ServerProblem],
+    servers: &Servers,
     others: Vec<Problem>,
 ) -> Vec<Problem> {
     // A wrong clock or a silent pod can be the cause of the others, so none of them hides it.
@@ -83,13 +103,11 @@ pub(crate) fn with_problems(
     };
     let has_replica = |pod| stream.shards.values().any(|it| it.replicas.contains(pod));
     let of_processes = servers
+        .problems
         .iter()
         .filter(|it| it.shard.is_none() && it.pod.as_ref().is_none_or(has_replica));
-    // The stream's own shards matter more than the tables.
-    let (of_tables, own): (Vec<_>, Vec<_>) =
-        of_processes.partition(|it| it.advice == TABLES_ADVICE);
-    let mut problems: Vec<_> = own.into_iter().map(|it| problem(it, text(it))).collect();
-    for shards in by_cause(stream, servers) {
+    let mut problems: Vec<_> = of_processes.map(|it| problem(it, text(it))).collect();
+    for shards in by_cause(stream, &servers.problems) {
         if let Some((id, first)) = shards.first_key_value() {
             let place = match shards.len() {
                 1 => id.to_string(),
@@ -98,8 +116,8 @@ pub(crate) fn with_problems(
             problems.push(problem(first, format!("{place}: {}", text(first))));
         }
     }
-    problems.extend(of_tables.into_iter().map(|it| problem(it, text(it))));
     problems.extend(others);
+    problems.extend(servers.shared.iter().cloned());
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
     problems
 }

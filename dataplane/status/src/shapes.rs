@@ -44,6 +44,9 @@ pub struct Health {
     pub level: Level,
     /// One sentence.
     pub text: String,
+    /// Whether all streams have this problem. A stream with a problem of its own at this level is worse.
+    #[serde(default)]
+    pub is_shared: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

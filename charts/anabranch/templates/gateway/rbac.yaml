@@ -45,6 +45,11 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
+  # Whether an operator runs, for the status.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [anabranch-operator]
+    verbs: [get, list, watch]
   # Access keys. RBAC cannot restrict this to Secrets with a label, so do not store other Secrets in this namespace.
   - apiGroups: [""]
     resources: [secrets]

@@ -45,7 +45,7 @@ export type StreamStatus = Rates & {
   Curve: Curve | null;
   WorstConsumer: { ConsumerName: string; Lag: Lag } | null;
   HasUnknownLag: boolean;
-  Health: { Level: Level; Text: string };
+  Health: { Level: Level; Text: string; IsShared: boolean };
 };
 
 export type Consumer = {

@@ -15,7 +15,7 @@ const stream = (StreamName: string, Level: Level, IncomingBytes: number, seconds
   ThrottledRecords: 0,
   WorstConsumer: seconds === null ? null : { ConsumerName: 'c', Lag: { Records: 1, Seconds: seconds } },
   HasUnknownLag: false,
-  Health: { Level, Text: '' },
+  Health: { Level, Text: '', IsShared: false },
 });
 
 const STREAMS = [stream('a', 'Ok', 5, 0), stream('b', 'Ok', 9, 80), stream('c', 'Error', 0, 3), stream('d', 'Warning', 1, null)];
@@ -26,6 +26,12 @@ const order = (column: Parameters<typeof sortStreams>[1]['column'], isReversed =
     .join('');
 
 test('the worst stream is first, then the busiest', () => assert.equal(order('health'), 'cdba'));
+
+test('a stream that is down comes before one that only lacks the lease tables', () => {
+  const busy: StreamStatus = { ...stream('e', 'Error', 9, null), Health: { Level: 'Error', Text: '', IsShared: true } };
+  const sorted = sortStreams([busy, ...STREAMS], { column: 'health', isReversed: false });
+  assert.equal(sorted.map((it) => it.StreamName).join(''), 'cedba');
+});
 
 test('each column sorts by its numbers, and names by the alphabet', () => {
   assert.equal(order('lag'), 'bcad');

@@ -8,11 +8,14 @@ export type Order = { column: Column; isReversed: boolean };
 
 const RANK: Record<Level, number> = { Error: 2, Warning: 1, Ok: 0 };
 
+/** A problem that all streams share says less than one of the stream itself. */
+export const healthRank = ({ Health }: StreamStatus): number => 2 * RANK[Health.Level] - Number(Health.IsShared);
+
 const lagOf = (stream: StreamStatus): number => stream.WorstConsumer?.Lag.Seconds ?? -1;
 
 /** What each column sorts by, largest first. */
 const VALUES: Record<Exclude<Column, 'name'>, (stream: StreamStatus) => number> = {
-  health: (stream) => RANK[stream.Health.Level],
+  health: healthRank,
   shards: (stream) => stream.OpenShards,
   in: (stream) => stream.IncomingBytes,
   out: (stream) => stream.OutgoingBytes,

@@ -8,7 +8,7 @@ import { Heading } from '../components/heading';
 import { count } from '../format';
 import { query, setQuery } from '../router';
 import { NoStreams } from './no-streams';
-import { type Column, type Order, sortStreams } from './order';
+import { type Column, type Order, healthRank, sortStreams } from './order';
 import { StreamTable } from './stream-table';
 import { Totals } from './totals';
 
@@ -49,7 +49,7 @@ export function StreamsPage() {
 }
 
 function useSteadyOrder(streams: StreamStatus[], search: string, sort: string | null, now: number): StreamStatus[] {
-  const levels = streams.map((stream) => stream.Health.Level[0]).join('');
+  const levels = streams.map(healthRank).join('');
   const period = Math.floor(now / 1000 / ORDER_SECONDS);
   const names = useMemo(() => {
     const words = search.toLowerCase().split(/\s+/);

@@ -1,0 +1,47 @@
+//! Whether an operator holds the Lease of the namespace. Compares no clocks: a Lease expires when it stays unchanged.
+
+use std::sync::PoisonError;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::ResourceExt;
+use kube::runtime::watcher::Config;
+
+use crate::{KubernetesCatalog, follow_all};
+
+/// Name of the operator's Lease in each managed namespace.
+pub const LEASE_NAME: &str = "anabranch-operator";
+/// A holder loses the Lease if it does not renew it for this long.
+pub const LEASE_DURATION: Duration = Duration::from_secs(15);
+
+/// The resource version of the Lease, if it exists, and when it was first seen.
+pub(crate) struct SeenLease {
+    version: Option<String>,
+    since: Instant,
+}
+
+impl KubernetesCatalog {
+    /// Watches the Lease until the future is dropped.
+    pub async fn follow_operator(&self, client: kube::Client) {
+        let api = kube::Api::<Lease>::namespaced(client, &self.shared.config.namespace);
+        let filter = Config::default().fields(&format!("metadata.name={LEASE_NAME}"));
+        let (key, read) = (Lease::name_any, Lease::resource_version);
+        follow_all(api, filter, "the operator's Lease", key, read, |all| {
+            let version = all.get(LEASE_NAME).cloned().flatten();
+            let seen = self.shared.operator_lease.lock();
+            let mut seen = seen.unwrap_or_else(PoisonError::into_inner);
+            if seen.as_ref().is_none_or(|it| it.version != version) {
+                let since = Instant::now();
+                *seen = Some(SeenLease { version, since });
+            }
+        })
+        .await;
+    }
+
+    /// False while the Lease has never been listed.
+    pub(crate) fn has_operator_lease_expired(&self) -> bool {
+        let seen = self.shared.operator_lease.lock();
+        let seen = seen.unwrap_or_else(PoisonError::into_inner);
+        (seen.as_ref()).is_some_and(|it| it.since.elapsed() > LEASE_DURATION)
+    }
+}

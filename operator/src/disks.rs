@@ -14,7 +14,6 @@ use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::pods_with_replicas;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_shard_api::{Disk, KnownAddresses, RemoteShards};
-use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
 use tracing::debug;
 
@@ -38,9 +37,6 @@ pub struct DiskReport {
     pub finished_at: Instant,
 }
 
-/// The key ids with which each pod can encrypt. Pods with a default key, and those that do not tell, are missing.
-pub(crate) type KeyIds = BTreeMap<PodName, Vec<String>>;
-
 pub struct DiskMonitor {
     catalog: Arc<KubernetesCatalog>,
     remote: Arc<RemoteShards>,
@@ -48,7 +44,6 @@ pub struct DiskMonitor {
     request_lock: tokio::sync::Mutex<()>,
     latest: Mutex<Option<Arc<DiskReport>>>,
     rates: Mutex<WriteRates>,
-    key_ids: Mutex<Arc<KeyIds>>,
 }
 
 impl DiskMonitor {
@@ -64,29 +59,15 @@ impl DiskMonitor {
             request_lock: tokio::sync::Mutex::default(),
             latest: Mutex::default(),
             rates: Mutex::default(),
-            key_ids: Mutex::default(),
         }
     }
 
     /// Keeps the last report recent. Runs until dropped.
     pub async fn run(self: Arc<Self>) {
         loop {
-            self.refresh_key_ids(&*self.refresh().await).await;
+            self.refresh().await;
             tokio::time::sleep(REFRESH_INTERVAL).await;
         }
-    }
-
-    async fn refresh_key_ids(&self, report: &DiskReport) {
-        let mut requests = Vec::new();
-        for pod in report.disks.keys() {
-            requests.push(async move { Some((pod.clone(), self.remote.key_ids(pod).await?)) });
-        }
-        let answers = join_all(requests).await.into_iter().flatten().collect();
-        *self.key_ids.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(answers);
-    }
-
-    pub(crate) fn key_ids(&self) -> Arc<KeyIds> {
-        Arc::clone(&self.key_ids.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The last report, of any age. `None` before the first one.

@@ -98,7 +98,7 @@ impl Tasks {
         catalog: &Arc<KubernetesCatalog>,
         pods: &Arc<RemoteShards>,
         addresses: Arc<KnownAddresses>,
-        metrics: HealthMetrics,
+        (metrics, failures): (HealthMetrics, &Arc<Failures>),
     ) -> (Arc<HealthMonitor>, Arc<DiskMonitor>) {
         let health = HealthMonitor::new(
             Arc::clone(catalog),
@@ -111,6 +111,7 @@ impl Tasks {
             catalog: Arc::clone(catalog),
             monitor: Arc::clone(&health),
             metrics,
+            failures: Arc::clone(failures),
         };
         self.spawn(Arc::clone(&health).run());
         self.spawn(publisher.run());
@@ -232,8 +233,8 @@ impl Namespace {
         let (connector, keys) = (connector_for(self.tls.as_ref()), KeyFile::none().ring());
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
-        let (health, disks) =
-            tasks.monitor_pods(&catalog, &remote, known_addresses, metrics.health.clone());
+        let reports = (metrics.health.clone(), &failures);
+        let (health, disks) = tasks.monitor_pods(&catalog, &remote, known_addresses, reports);
         let executor = Executor {
             catalog: Arc::clone(&catalog) as Arc<dyn Catalog>,
             logs: Arc::clone(&remote) as Arc<dyn ShardLogs>,
@@ -264,7 +265,7 @@ impl Namespace {
         tasks.spawn(self.pipes(metrics.pipes.clone(), &consumer_lags).run());
         let autoscaling_reports = Arc::new(StatusCache::default());
         let autoscaling = Autoscaling::new(
-            events.clone(),
+            (events.clone(), Arc::clone(&failures)),
             Arc::clone(&catalog),
             clock,
             self.prometheus()?,
@@ -283,13 +284,13 @@ impl Namespace {
                 Arc::clone(&remote),
                 Arc::clone(&disks),
                 events.clone(),
+                Arc::clone(&failures),
             ),
             client,
             namespace: self.name.clone(),
             catalog: Arc::clone(&catalog),
             pods: remote,
             health: Arc::clone(&health),
-            disks,
             entropy,
             autoscaling_reports,
             consumer_lags,
@@ -352,6 +353,9 @@ async fn reconcile_streams_and_pools(
             restore_shards(catalog, streams).await;
             let decisions = streams::reconcile(streams, before).await;
             let conditions = Box::pin(pools::reconcile(pools, &decisions.placements)).await;
+            if conditions.is_none() {
+                write_health_of_pools(pools).await;
+            }
             (decisions, conditions)
         });
         let (decisions, conditions) = reporting_health(streams, pools, before, changes).await;
@@ -389,15 +393,19 @@ async fn reporting_health<T>(
     let of_pools = async {
         loop {
             sleep(HEALTH_INTERVAL).await;
-            if let Err(failure) = pools.write_health().await {
-                warn!(%failure, "status of pool not written, retrying");
-            }
+            write_health_of_pools(pools).await;
         }
     };
     tokio::select! {
         result = work => result,
         never = of_streams => never,
         never = of_pools => never,
+    }
+}
+
+async fn write_health_of_pools(pools: &PoolController) {
+    if let Err(failure) = pools.write_health().await {
+        warn!(%failure, "status of pool not written, retrying");
     }
 }
 

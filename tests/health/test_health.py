@@ -11,6 +11,7 @@ import socket
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.request
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,6 +19,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster import network, processes
+from cluster.kubectl import KubectlError
 from dashboards.installation import ApiServer, Installation
 from harness import credentials
 from harness import kinesis as k
@@ -110,6 +112,16 @@ def status(installation, *arguments):
     assert done.returncode == 0, done.stderr
     print(done.stdout)
     return done.stdout
+
+
+def readiness(installation, pod):
+    try:
+        with urllib.request.urlopen(f"http://127.0.0.1:{installation.admin_ports[pod]}/readyz", timeout=10) as response:
+            return response.read().decode().strip()
+    except urllib.error.HTTPError as error:
+        return error.read().decode().strip()
+    except OSError:
+        return "no response"
 
 
 def accepts_connections(port):
@@ -209,9 +221,74 @@ def test_lost_volumes_are_reported(installation):
     assert "most replicas of shardId-000000000000 (0…" in says(installation, "DataLost", "True")
     assert condition(installation, "Ready")["reason"] == "DiskLost"
     soon("the metrics count", lambda: metrics(installation) == [1, 1, 1])
+    soon("the pods do not wait for their replicas", lambda: {readiness(installation, pod) for pod in PODS} == {"ready"})
     lose(PODS[0])
     soon("all are lost", lambda: "are lost with the volumes" in condition(installation, "DataLost")["message"])
     assert "The records are lost" in status(installation, "orders")
+
+
+@pytest.mark.nightly
+def test_without_an_operator_an_emptied_pod_is_not_ready_and_the_status_says_why(installation):
+    installation.start("")
+    create_stream(installation, "orders", 2, 3)
+    k.client(installation).put_record(StreamName="orders", PartitionKey="k", Data=b"x")
+    assert "No operator" not in status(installation)
+    installation.kill("operator")
+    installation.kill(PODS[1])
+    installation.start_pod(PODS[1])
+    soon("a pod with its volume needs no operator", lambda: readiness(installation, PODS[1]) == "ready")
+    soon("the status", lambda: "caught up" not in status(installation))
+    k.eventually(lambda: time.sleep(1) or "warning: No operator" in status(installation), seconds=30, what="the status")
+
+    installation.kill(PODS[2])
+    shutil.rmtree(installation.data_directory(PODS[2]))
+    installation.start_pod(PODS[2])
+    soon("the emptied pod is not ready", lambda: readiness(installation, PODS[2]) == "2 replicas are not caught up")
+    assert [readiness(installation, pod) for pod in PODS[:2]] == ["ready", "ready"]
+    installation.start_operator("")
+    k.eventually(lambda: time.sleep(0.25) or readiness(installation, PODS[2]) == "ready", seconds=60, what="the pod is filled")
+    assert json.loads(status(installation, "--pods", "--output=json"))["Faults"] == []
+    assert "No operator" not in status(installation, "orders")
+
+
+#: Keeps the operator from restoring the finalizer of a stream, which is a step of each reconcile.
+NO_FINALIZERS = """
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: no-finalizers}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [anabranch.dev], apiVersions: ["*"], operations: [UPDATE], resources: [datastreams]}]
+  validations: [{expression: "!has(object.metadata.finalizers)"}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: no-finalizers}
+spec: {policyName: no-finalizers, validationActions: [Deny]}
+"""
+
+
+def test_conditions_follow_while_each_reconcile_fails(installation):
+    installation.start("")
+    create_stream(installation, "orders", 1, 3)
+    stream = ("datastream/orders", f"--namespace={installation.namespace}")
+
+    def is_denied():
+        with contextlib.suppress(KubectlError):
+            installation.kubectl("label", *stream, "a=b", "--dry-run=server")
+            return False
+        return True
+
+    installation.apply(NO_FINALIZERS)
+    try:
+        soon("the policy applies", is_denied)
+        installation.kubectl("patch", *stream, "--type=merge", '--patch={"metadata":{"finalizers":null}}')
+        assert "no-finalizers" in says(installation, "Reconciled", "False")
+        for pod in PODS[1:]:
+            installation.kill(pod)
+        assert "no majority" in says(installation, "Ready", "False")
+    finally:
+        installation.kubectl("delete", "validatingadmissionpolicybinding", "no-finalizers")
 
 
 @contextlib.contextmanager
@@ -374,7 +451,9 @@ def test_status_and_the_console_work_without_the_tables(installation, tmp_path):
         f"Lease tables and pipes: No majority of the replicas is reachable, so leases and checkpoints fail: {of_tables}" in shown
     )
     assert "shardId-000000000000" in shown
-    assert TABLES in status(installation, "--pods")
+    assert re.search(rf"^{TABLES} .* so leases and checkpoints fail", status(installation, "--pods"), re.M)
+    (listed,) = json.loads(status(installation, "--output=json"))["Streams"]
+    assert (listed["Health"]["Level"], listed["Health"]["IsShared"]) == ("Error", True)
     consumers = run(installation, "consumers")
     assert consumers.returncode != 0 and f"{of_tables} is unreachable" in consumers.stderr, consumers.stderr
     assert ended.request("POST", "ListPodStatus", cookie=cookie)[0] == 401
@@ -417,5 +496,12 @@ def test_the_conditions_of_many_streams_with_many_shards_follow_in_time(installa
     soon("all are degraded", lambda: all_say("Degraded", "True"))
     installation.kill(PODS[1])
     soon("none is ready", lambda: all_say("Ready", "False"))
+
+    def no_shard_is_ready():
+        return all(condition_of(it, "Ready").get("status") == "False" for it in shards(installation, ""))
+
+    began = time.monotonic()
+    k.eventually(lambda: time.sleep(2) or no_shard_is_ready(), seconds=60, what="the Shard objects")
+    print(f"no Shard object is ready: {time.monotonic() - began:.1f} s later")
     installation.start_pod(PODS[1])
     soon("all are ready", lambda: all_say("Ready", "True"))

@@ -34,7 +34,8 @@ pub enum ConditionType {
     Reconciled,
     /// The volumes have records that the stream cannot serve without a command. The message names it. Absent otherwise.
     RecoveryNeeded,
-    /// One zone has so many replicas of a shard that the others are no majority. Absent if the zones are unknown.
+    /// One node or zone has so many replicas of a shard that the others are no majority. Absent if no node does and the zones are
+    /// unknown.
     SharedZone,
     /// A type written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]

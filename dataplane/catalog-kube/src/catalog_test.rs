@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
+use anabranch_crds::condition::ConditionUpdate;
 use anabranch_crds::labels;
 use anabranch_domain::catalog::{Account, Change, IncreaseRetention, ScaleStream};
 use anabranch_domain::quota::Limits;
@@ -369,4 +370,37 @@ async fn shards_of_a_deleted_or_replaced_stream_are_not_restored() {
         let restored = catalog.restore_shards().await.expect("nothing to write");
         assert_eq!(restored, [], "{change}");
     }
+}
+
+#[tokio::test]
+async fn the_health_of_a_shard_makes_no_snapshot_and_ends_with_its_stream() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let catalog = initialized(&server).await;
+    let before = catalog.snapshot();
+    let stream = &before.streams["clicks"];
+    let update = |shard: &ShardId| ShardHealthUpdate {
+        stream: stream.name.clone(),
+        shard: *shard,
+        leader: "p-0".parse().ok(),
+        conditions: vec![ConditionUpdate::holds(
+            ConditionType::Ready,
+            Reason::AsExpected,
+            "",
+        )],
+    };
+    let now = anabranch_crds::Time::from_millis(1_000).expect("a time");
+    let written = catalog.report_shard_health(|| stream.shards.keys().map(update).collect(), now);
+    written.await.expect("written");
+    assert_eq!(catalog.snapshot().version, before.version);
+
+    let status = || server.object(&format!("{SHARDS}/clicks-1"))["status"].clone();
+    let cleared = catalog.clear_health_of_retained_shards().await;
+    cleared.expect("no write");
+    assert_eq!(status()["leader"], "p-0");
+    server.handle(&Method::DELETE, &format!("{STREAMS}/clicks"), Value::Null);
+    list(&catalog, &server);
+    let cleared = catalog.clear_health_of_retained_shards().await;
+    cleared.expect("written");
+    assert!(status()["leader"].is_null() && status()["conditions"].is_null());
 }

@@ -11,6 +11,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
+use crate::shard_health::differs_only_in_health;
+
 /// Objects of one kind, by name.
 pub(crate) type Kind<T> = BTreeMap<String, T>;
 
@@ -116,7 +118,13 @@ impl Objects {
         }
         match event {
             Event::Stream(change) => apply(&mut self.streams, change, ResourceExt::name_any),
-            Event::Shard(change) => self.shards.apply(change, |shard| &shard.spec.stream),
+            Event::Shard(change) => {
+                let is_only_health = matches!(&change, Change::Applied(after)
+                    if (self.shards.get(&after.name_any())).is_some_and(|it| differs_only_in_health(it, after)));
+                let mut touched = self.shards.apply(change, |shard| &shard.spec.stream);
+                touched.retain(|_| !is_only_health);
+                touched
+            }
             Event::Reshard(change) => self.reshards.apply(change, |reshard| &reshard.spec.stream),
             Event::Consumer(change) => self.consumers.apply(change, |it| &it.spec.stream),
             Event::Account(change) => {

@@ -1,10 +1,8 @@
-//! Where the replicas of a shard are assigned, which pods vote, and how healthy they are.
+//! Where the replicas of a shard are assigned, and which pods vote.
 
 use std::collections::{BTreeMap, HashMap};
 
 use anabranch_catalog::CatalogError;
-use anabranch_crds::Time;
-use anabranch_crds::condition::{ConditionUpdate, record};
 use anabranch_domain::{PodName, ShardId, StreamName};
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -18,12 +16,12 @@ const POOL_CHANGES_MAX: usize = 100;
 
 impl KubernetesCatalog {
     /// Writes the voters of a shard to its status, if they have changed. `leader` is written only to a status that
-    /// [`Self::report_health`] has not written yet.
+    /// [`Self::report_shard_health`] has not written yet.
     pub async fn report_replicas(
         &self,
         stream: &StreamName,
         shard: ShardId,
-        leader: &PodName,
+        leader: Option<&PodName>,
         voters: &[PodName],
     ) -> Result<(), CatalogError> {
         self.write_shard(stream, shard, |known| {
@@ -36,32 +34,6 @@ impl KubernetesCatalog {
                 patch["leader"] = json!(leader);
             }
             Some(Verb::PatchStatus(json!({ "status": patch })))
-        })
-        .await
-    }
-
-    /// Writes the leader and the conditions of a shard to its status, if they have changed.
-    pub async fn report_health(
-        &self,
-        stream: &StreamName,
-        shard: ShardId,
-        leader: Option<&PodName>,
-        updates: &[ConditionUpdate],
-        now: Time,
-    ) -> Result<(), CatalogError> {
-        self.write_shard(stream, shard, |known| {
-            let status = known.status.as_ref()?;
-            let mut conditions = status.conditions.clone();
-            for update in updates {
-                // Without a generation: health does not follow from the spec.
-                record(&mut conditions, update.clone(), None, now);
-            }
-            let leader = leader.map(PodName::as_str);
-            let has_changed = conditions != status.conditions || leader != status.leader.as_deref();
-            has_changed.then(|| {
-                let patch = json!({ "leader": leader, "conditions": conditions });
-                Verb::PatchStatus(json!({ "status": patch }))
-            })
         })
         .await
     }

@@ -83,8 +83,8 @@ pub(crate) fn under_replication<'a>(
     ))
 }
 
-/// The conditions of a `Shard` object.
-pub(super) fn of_shard(shard: &ObservedShard, factor: u32) -> [ConditionUpdate; 2] {
+/// The conditions of a `Shard` object. Without `Degraded` while the fault of a voter has not lasted.
+pub(super) fn of_shard(shard: &ObservedShard, factor: u32) -> Vec<ConditionUpdate> {
     let ready = not_ready(&[shard]).unwrap_or_else(|| {
         let text = "a majority of the replicas is reachable";
         ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
@@ -92,11 +92,12 @@ pub(super) fn of_shard(shard: &ObservedShard, factor: u32) -> [ConditionUpdate; 
     let kind = ConditionType::Degraded;
     let degraded = match under_replication([(shard, factor)].into_iter()) {
         Some(text) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, text),
+        None if !shard.health.is_fully_replicated() => return vec![ready],
         None => {
             ConditionUpdate::does_not_hold(kind, Reason::NotDetected, "every replica is caught up")
         }
     };
-    [ready, degraded]
+    vec![ready, degraded]
 }
 
 fn shard_names(shards: &[&ObservedShard]) -> String {

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::{
+    HEALTH_WRITES_MAX, KubernetesCatalog, ShardHealthUpdate, with_causes,
+};
 use anabranch_crds::Time;
-use anabranch_crds::condition::{ConditionStatus, ConditionUpdate, find};
+use anabranch_crds::condition::{ConditionStatus, ConditionType, ConditionUpdate, find};
 use anabranch_crds::shard::ShardStatus;
-use anabranch_domain::PodName;
 use anabranch_domain::health::Writes;
+use anabranch_domain::{PodName, ShardUid};
 use anabranch_process::{Clock as _, SystemClock};
 use tokio::join;
 use tokio::time::{Instant, sleep};
@@ -16,17 +18,21 @@ use tracing::warn;
 
 use super::conditions::of_shard;
 use super::{HealthMetrics, HealthMonitor, ObservedShard};
+use crate::failures::Failures;
 
+/// In the text of a failure.
+const WORK: &str = "writing the status of a Shard";
 const INTERVAL: Duration = Duration::from_secs(1);
-/// After this time, the remaining writes are made from a newer report.
+/// After this time, the remaining writes are sorted again.
 const URGENT_WRITES_TIME_MAX: Duration = Duration::from_secs(5);
-/// The restart of one pod changes `Degraded` of thousands of shards twice. This leaves the Kubernetes API to other work.
-const OTHER_WRITES_TIME_MAX: Duration = Duration::from_millis(250);
+/// The restart of one pod changes `Degraded` of thousands of shards twice. This leaves half the time to other work.
+const OTHER_WRITES_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub struct HealthPublisher {
     pub catalog: Arc<KubernetesCatalog>,
     pub monitor: Arc<HealthMonitor>,
     pub metrics: HealthMetrics,
+    pub failures: Arc<Failures>,
 }
 
 impl HealthPublisher {
@@ -42,6 +48,10 @@ impl HealthPublisher {
             loop {
                 if let Err(failure) = self.write_statuses().await {
                     warn!(%failure, "health not written to the status of a shard, retrying");
+                    let (error, now) = (with_causes(failure.as_ref()), Instant::now());
+                    self.failures.record(None, WORK, &error, now.into_std());
+                } else {
+                    self.failures.end(None, WORK);
                 }
                 sleep(INTERVAL).await;
             }
@@ -58,81 +68,131 @@ impl HealthPublisher {
         }
     }
 
-    /// A failed write does not keep the others from being made.
+    /// The worst differences first. A failed write does not keep the others from being made.
     async fn write_statuses(&self) -> anyhow::Result<()> {
         let Some(report) = self.monitor.latest() else {
             return Ok(());
         };
-        let factors = self.catalog.replication_factors();
-        let (mut urgent, mut others) = (Vec::new(), Vec::new());
-        for it in report.shards.values().filter(|it| is_settled(it)) {
-            let Some(factor) = factors.get(&it.stream) else {
-                continue;
+        let updates = self.updates(report.shards.values());
+        let differences = updates.into_iter().filter_map(|(uid, update)| {
+            let compare = |status: &ShardStatus| difference(status, &update);
+            let found = (self.catalog).with_shard_status(&update.stream, update.shard, compare);
+            Some((found.flatten()?, uid))
+        });
+        let mut outdated: Vec<_> = differences.collect();
+        outdated.sort_unstable();
+        let (start, mut result) = (Instant::now(), Ok(()));
+        for batch in outdated.chunks(HEALTH_WRITES_MAX) {
+            let time_max = match batch[0].0 {
+                Difference::Outage | Difference::Availability => URGENT_WRITES_TIME_MAX,
+                Difference::Details => OTHER_WRITES_TIME_MAX,
             };
-            let conditions = of_shard(it, *factor);
-            let compare =
-                |status: &ShardStatus| difference(status, it.health.leader.as_ref(), &conditions);
-            match self
+            if start.elapsed() > time_max {
+                break;
+            }
+            let now = Time::from_millis(SystemClock.now().as_millis())?;
+            let written = self
                 .catalog
-                .with_shard_status(&it.stream, it.shard.id, compare)
-            {
-                Some(Difference::Availability) => urgent.push((it, conditions)),
-                Some(Difference::Details) => others.push((it, conditions)),
-                Some(Difference::None) | None => {}
-            }
+                .report_shard_health(|| self.latest_updates(batch), now);
+            result = result.and(written.await);
         }
-        let now = Time::from_millis(SystemClock.now().as_millis())?;
-        let mut result = Ok(());
-        for (writes, time_max) in [
-            (urgent, URGENT_WRITES_TIME_MAX),
-            (others, OTHER_WRITES_TIME_MAX),
-        ] {
-            let deadline = Instant::now() + time_max;
-            for (it, conditions) in writes {
-                let leader = it.health.leader.as_ref();
-                let written =
-                    self.catalog
-                        .report_health(&it.stream, it.shard.id, leader, &conditions, now);
-                result = result.and(written.await);
-                if Instant::now() >= deadline {
-                    break;
-                }
-            }
-        }
+        result = result.and(self.catalog.clear_health_of_retained_shards().await);
         Ok(result?)
     }
-}
 
-/// What is outdated in the status of a shard.
-enum Difference {
-    None,
-    Details,
-    /// The leader, or whether the shard is ready.
-    Availability,
-}
+    fn latest_updates(&self, batch: &[(Difference, ShardUid)]) -> Vec<ShardHealthUpdate> {
+        let Some(report) = self.monitor.latest() else {
+            return Vec::new();
+        };
+        let shards = batch.iter().filter_map(|(_, uid)| report.shards.get(uid));
+        self.updates(shards).into_iter().map(|(_, it)| it).collect()
+    }
 
-fn difference(
-    status: &ShardStatus,
-    leader: Option<&PodName>,
-    conditions: &[ConditionUpdate; 2],
-) -> Difference {
-    let [ready, _] = conditions;
-    let was_ready =
-        find(&status.conditions, ready.kind).map_or(ConditionStatus::True, |it| it.status);
-    let is_written = |update: &ConditionUpdate| {
-        let known = find(&status.conditions, update.kind);
-        known.is_some_and(|it| it.status == update.status && it.message == update.message)
-    };
-    if was_ready != ready.status || status.leader.as_deref() != leader.map(PodName::as_str) {
-        Difference::Availability
-    } else if conditions.iter().all(is_written) {
-        Difference::None
-    } else {
-        Difference::Details
+    fn updates<'a>(
+        &self,
+        shards: impl Iterator<Item = &'a ObservedShard>,
+    ) -> Vec<(ShardUid, ShardHealthUpdate)> {
+        let factors = self.catalog.replication_factors();
+        let updates =
+            shards.filter_map(|it| Some((it.shard.uid, update(it, *factors.get(&it.stream)?)?)));
+        updates.collect()
     }
 }
 
-/// False during an election, so that a change of the leader is one write.
-fn is_settled(shard: &ObservedShard) -> bool {
-    shard.health.writes < Writes::NoLeader || shard.is_unavailable()
+/// `None` during an election, so that a change of the leader is one write.
+fn update(shard: &ObservedShard, factor: u32) -> Option<ShardHealthUpdate> {
+    let is_settled = shard.health.writes < Writes::NoLeader || shard.is_unavailable();
+    is_settled.then(|| ShardHealthUpdate {
+        stream: shard.stream.clone(),
+        shard: shard.shard.id,
+        leader: shard.health.leader.clone(),
+        conditions: of_shard(shard, factor),
+    })
+}
+
+/// What is outdated in the status of a shard, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Difference {
+    /// The status does not say that the shard refuses writes.
+    Outage,
+    /// The leader, or the end of an outage.
+    Availability,
+    Details,
+}
+
+fn difference(status: &ShardStatus, update: &ShardHealthUpdate) -> Option<Difference> {
+    let written = |it: &ConditionUpdate| find(&status.conditions, it.kind);
+    let ready = (update.conditions.iter()).find(|it| it.kind == ConditionType::Ready)?;
+    let was_ready = written(ready).map_or(ConditionStatus::True, |it| it.status);
+    let is_written = |update: &ConditionUpdate| {
+        written(update).is_some_and(|it| it.status == update.status && it.message == update.message)
+    };
+    let leader = update.leader.as_ref().map(PodName::as_str);
+    if was_ready == ConditionStatus::True && ready.status != was_ready {
+        Some(Difference::Outage)
+    } else if was_ready != ready.status || status.leader.as_deref() != leader {
+        Some(Difference::Availability)
+    } else {
+        (!update.conditions.iter().all(is_written)).then_some(Difference::Details)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_crds::condition::record;
+
+    use super::*;
+    use crate::health::fixture::{Observer, SHARD, pod};
+
+    fn update_after(observer: &mut Observer, rounds: usize) -> ShardHealthUpdate {
+        update(&observer.rounds(rounds).shards[&SHARD], 3).expect("no election")
+    }
+
+    #[test]
+    fn a_shard_does_not_say_that_a_silent_replica_is_caught_up() {
+        let mut observer = Observer::new();
+        assert_eq!(update_after(&mut observer, 1).conditions.len(), 2);
+        observer.pods.remove(&pod(2));
+        let conditions = update_after(&mut observer, 1).conditions;
+        let kinds: Vec<_> = conditions.iter().map(|it| it.kind).collect();
+        assert_eq!(kinds, [ConditionType::Ready]);
+    }
+
+    #[test]
+    fn an_outage_is_written_before_a_new_leader_and_details() {
+        let (mut observer, mut status) = (Observer::new(), ShardStatus::default());
+        let healthy = update_after(&mut observer, 1);
+        let now = Time::from_millis(1_000).expect("a time");
+        for condition in &healthy.conditions {
+            record(&mut status.conditions, condition.clone(), None, now);
+        }
+        let new_leader = difference(&status, &healthy);
+        status.leader = Some(pod(0).to_string());
+        assert_eq!(difference(&status, &healthy), None);
+        observer.pods.remove(&pod(2));
+        let degraded = difference(&status, &update_after(&mut observer, 3));
+        observer.pods.remove(&pod(1));
+        let outage = difference(&status, &update_after(&mut observer, 3));
+        assert!(None < outage && outage < new_leader && new_leader < degraded);
+    }
 }

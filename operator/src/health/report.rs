@@ -16,6 +16,8 @@ pub struct HealthReport {
     pub pods: BTreeMap<PodName, PodReport>,
     /// The pods that do not answer.
     pub unreachable: BTreeSet<PodName>,
+    /// The pods whose last answer reported an almost full disk, also if they have not answered since.
+    pub low_disks: BTreeSet<PodName>,
     pub shards: BTreeMap<ShardUid, ObservedShard>,
     /// Shards that are newer than an answer of one of their pods, so that nothing is known about them yet.
     pub unobserved: Vec<(StreamName, Arc<Shard>)>,
@@ -27,7 +29,8 @@ pub struct ObservedShard {
     pub shard: Arc<Shard>,
     /// As of the latest answers. Decisions use this.
     pub health: ShardHealth,
-    /// `health.writes`, once a fault has outlasted an election. Conditions and metrics use this.
+    /// `health.writes`, once a fault has outlasted an election. A fault that a pod has reported stays while that pod is
+    /// silent. Conditions and metrics use this.
     pub lasting_writes: Writes,
     /// Whether a voter has not been caught up for as long.
     pub has_lasting_fault: bool,

@@ -31,11 +31,13 @@ pub(super) struct Answer {
 }
 
 /// Since when a shard has had each kind of fault.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 struct Faults {
     of_writes: Option<Instant>,
     of_voters: Option<Instant>,
     has_accepted_writes: bool,
+    /// How much was last seen to be lost, and which voters lacked their logs.
+    loss: Option<(Writes, Vec<PodName>)>,
 }
 
 #[derive(Default)]
@@ -44,16 +46,23 @@ pub(super) struct Tracker {
     /// The highest ordinal of each shard in the last rounds, oldest first.
     ordinals: VecDeque<(Instant, HashMap<ShardUid, u64>)>,
     faults: HashMap<ShardUid, Faults>,
+    low_disks: BTreeSet<PodName>,
 }
 
 impl Tracker {
     pub(super) fn record(&mut self, pod: PodName, answer: Answer) {
+        match &answer.report {
+            Some(report) if report.is_storage_low => drop(self.low_disks.insert(pod.clone())),
+            Some(_) => drop(self.low_disks.remove(&pod)),
+            None => {}
+        }
         self.answers.insert(pod, answer);
     }
 
     /// Forgets all other pods.
     pub(super) fn retain(&mut self, pods: &BTreeSet<PodName>) {
         self.answers.retain(|pod, _| pods.contains(pod));
+        self.low_disks.retain(|pod| pods.contains(pod));
     }
 
     /// Ends a round. `known_voters` returns the voters in the status of a stream's shards.
@@ -86,15 +95,14 @@ impl Tracker {
                     committed_before: before.map_or(highest, |before| highest.min(*before)),
                 };
                 let health = assess(&question, &report.pods);
-                let faults = self.faults_of(shard.uid, &health, now);
-                all_faults.insert(shard.uid, faults);
+                let (faults, writes) = self.faults_of(shard.uid, &health, now);
                 let is_lasting =
                     |since: Option<Instant>| since.is_some_and(|it| it + LASTING <= now);
                 let observed = ObservedShard {
                     stream: stream.name.clone(),
                     shard: Arc::clone(shard),
                     lasting_writes: if is_lasting(faults.of_writes) {
-                        health.writes
+                        writes
                     } else {
                         Writes::Accepted
                     },
@@ -102,6 +110,7 @@ impl Tracker {
                     has_accepted_writes: faults.has_accepted_writes,
                     health,
                 };
+                all_faults.insert(shard.uid, faults);
                 report.shards.insert(shard.uid, observed);
             }
         }
@@ -130,6 +139,7 @@ impl Tracker {
             observed_since: now,
             pods: BTreeMap::new(),
             unreachable: BTreeSet::new(),
+            low_disks: self.low_disks.clone(),
             shards: BTreeMap::new(),
             unobserved: Vec::new(),
         };
@@ -156,24 +166,53 @@ impl Tracker {
         is_known || answers.all(|answer| answer.is_some_and(is_later))
     }
 
-    fn faults_of(&self, shard: ShardUid, health: &ShardHealth, now: Instant) -> Faults {
+    /// Also returns `health.writes`, with the faults that pods reported before they fell silent.
+    fn faults_of(&self, shard: ShardUid, health: &ShardHealth, now: Instant) -> (Faults, Writes) {
         // A new operator must not clear the conditions of its predecessor while it waits for a fault to last.
         let is_down = health
             .voters
             .iter()
-            .any(|it| it.state >= VoterState::Failed);
+            .any(|it| it.state >= VoterState::Starting);
         let is_inherited =
             self.ordinals.is_empty() && (is_down || health.writes == Writes::StorageLow);
         let start = now
             .checked_sub(LASTING)
             .filter(|_| is_inherited)
             .unwrap_or(now);
-        let before = self.faults.get(&shard).copied().unwrap_or_default();
-        Faults {
-            of_writes: (health.writes != Writes::Accepted)
-                .then(|| before.of_writes.unwrap_or(start)),
+        let before = self.faults.get(&shard).cloned().unwrap_or_default();
+        let loss = loss(health, before.loss);
+        let is_full = (health.leader.as_ref()).is_some_and(|pod| self.low_disks.contains(pod));
+        let writes = match &loss {
+            Some((writes, _)) => *writes,
+            None if is_full => Writes::StorageLow,
+            None => health.writes,
+        };
+        let faults = Faults {
+            of_writes: (writes != Writes::Accepted).then(|| before.of_writes.unwrap_or(start)),
             of_voters: (!health.is_fully_replicated()).then(|| before.of_voters.unwrap_or(start)),
-            has_accepted_writes: before.has_accepted_writes || health.writes == Writes::Accepted,
-        }
+            has_accepted_writes: before.has_accepted_writes || writes == Writes::Accepted,
+            loss,
+        };
+        (faults, writes)
     }
+}
+
+/// A loss ends when the shard has a majority again, or a voter that lacked its log answers with it.
+fn loss(
+    health: &ShardHealth,
+    before: Option<(Writes, Vec<PodName>)>,
+) -> Option<(Writes, Vec<PodName>)> {
+    let may_lack_log = |pod: &PodName| {
+        let voter = health.voter(pod);
+        voter.is_none_or(|it| matches!(it.state, VoterState::Unreachable | VoterState::LogLost))
+    };
+    let unrefuted = before.filter(|(writes, pods)| {
+        (Writes::NoMajority..*writes).contains(&health.writes) && pods.iter().all(may_lack_log)
+    });
+    unrefuted.or_else(|| {
+        let lost = health.voters.iter();
+        let lost = lost.filter(|it| it.state == VoterState::LogLost);
+        (health.writes >= Writes::MajorityLost)
+            .then(|| (health.writes, lost.map(|it| it.pod.clone()).collect()))
+    })
 }

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::observe::ObservedPool;
+use super::placement::ShardStage;
 use super::plan::{Moves, Plan};
 use crate::health::conditions::{amend, list, not_ready, under_replication};
 use crate::health::{HealthReport, ObservedShard};
@@ -120,6 +121,38 @@ fn progressing(observed: &ObservedPool, outcome: &Outcome, plan: &Plan) -> Optio
     }
 }
 
+/// `progress`, unless it names moves and each shard that is to move lacks the leader that changes its replicas.
+fn unless_stalled(
+    progress: ConditionUpdate,
+    observed: &ObservedPool,
+    plan: &Plan,
+    health: Option<&HealthReport>,
+) -> ConditionUpdate {
+    let Some(report) = health.filter(|_| progress.reason == Reason::MovingReplicas) else {
+        return progress;
+    };
+    let moving = observed.shards.iter().filter(|it| {
+        let is_leaving = (it.replicas.iter()).any(|pod| plan.moves.leaving_pods.contains(pod));
+        it.stage == ShardStage::Serving && (is_leaving || !it.is_stable())
+    });
+    let moving: Vec<_> = moving
+        .filter_map(|it| report.shards.get(&it.shard))
+        .collect();
+    let is_stalled = moving.iter().all(|it| it.is_unavailable());
+    let Some(cause) = not_ready(&moving).filter(|_| is_stalled) else {
+        return progress;
+    };
+    let (kind, text) = (
+        progress.kind,
+        format!("no replica can move, because {}", cause.message),
+    );
+    match &plan.replacement.progress {
+        // Whoever waits for the end of that change must go on waiting.
+        Some(change) => ConditionUpdate::holds(kind, progress.reason, format!("{change}; {text}")),
+        None => ConditionUpdate::does_not_hold(kind, cause.reason, text),
+    }
+}
+
 fn other_progress(volumes: &VolumeState, plan: &Plan) -> ConditionUpdate {
     let (kind, moves) = (ConditionType::Progressing, &plan.moves);
     if let Some(text) = &plan.replacement.progress {
@@ -213,7 +246,8 @@ fn shard_faults(
     let Some(report) = health else {
         let kept = |reason| {
             let conditions = &observed.pool.status.as_ref()?.conditions;
-            let it = conditions.iter().find(|it| it.reason == reason)?;
+            let it = (conditions.iter())
+                .find(|it| it.reason == reason && it.kind != ConditionType::Progressing)?;
             let (kind, status, message) = (it.kind, it.status, it.message.clone());
             Some(ConditionUpdate {
                 kind,
@@ -392,6 +426,7 @@ pub(super) fn status(
     });
     set_condition(scaling_limited(observed, plan));
     let progressing = progressing(observed, outcome, plan);
+    let progressing = progressing.map(|it| unless_stalled(it, observed, plan, health));
     for update in progressing.into_iter().chain(reconciled(observed, outcome)) {
         set_condition(update);
     }

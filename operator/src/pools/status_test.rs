@@ -86,6 +86,25 @@ fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
 }
 
 #[test]
+fn replicas_do_not_move_without_a_majority() {
+    let (mut observed, mut monitor) = (pool_in(&["a", "b", "c"]), Observer::new());
+    observed.shards[0].voters.pop();
+    let mut plan = plan(&empty_pool("p"), Vec::new(), Vec::new(), false, false);
+    plan.moves.moving_shards = 1;
+    let outcome = applied(Some(Rollout::Complete), "image");
+    for (emptied, expected, reason) in [
+        (2, ConditionStatus::True, Reason::MovingReplicas),
+        (1, ConditionStatus::False, Reason::DiskLost),
+    ] {
+        let report = monitor.pods.get_mut(&pod(emptied)).expect("a pod");
+        report.replicas.clear();
+        let status = status(&observed, &plan, &outcome, Some(&monitor.rounds(3)), now());
+        let found = find(&status.conditions, ConditionType::Progressing).expect("a condition");
+        assert_eq!((found.status, found.reason), (expected, reason));
+    }
+}
+
+#[test]
 fn replicas_that_share_a_zone_are_reported_while_the_zones_are_known() {
     let health = Observer::new().rounds(1);
     let shared_zone = |zones| {
@@ -155,6 +174,14 @@ fn a_rollout_is_in_progress_until_it_is_seen_complete() {
         );
         assert_eq!(status.image.as_deref(), Some("new"));
     }
+}
+
+#[test]
+fn a_pool_does_not_claim_that_its_volumes_have_a_smaller_size() {
+    let status = status_after("p", &[applied(Some(Rollout::Complete), "image")]);
+    let degraded = find(&status.conditions, ConditionType::Degraded).expect("a condition");
+    assert_eq!(degraded.status, ConditionStatus::False);
+    assert!(degraded.message.ends_with("volumes never shrink"));
 }
 
 #[test]

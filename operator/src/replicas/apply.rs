@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use anabranch_catalog_kube::with_causes;
 use anabranch_domain::{PodName, ReplicaId};
 use anabranch_shard_api::{Disk, LogsError, ShardTarget};
 use tracing::{info, warn};
 
 use super::plan::ReplicaAction;
-use super::reconcile::ReplicaController;
+use super::reconcile::{ReplicaController, WORK};
 
 impl ReplicaController {
     pub(super) async fn apply(
@@ -57,7 +58,7 @@ impl ReplicaController {
     pub(super) async fn write_status(
         &self,
         target: ShardTarget<'_>,
-        leader: &PodName,
+        leader: Option<&PodName>,
         voters: &[PodName],
     ) {
         let (stream, shard) = (target.stream, target.shard.id);
@@ -67,6 +68,8 @@ impl ReplicaController {
             .await;
         if let Err(failure) = noted {
             warn!(%stream, %shard, %failure, "voters not written to status, retrying");
+            let (stream, error) = (Some(stream.as_str()), with_causes(&failure));
+            self.failures.record(stream, WORK, &error, Instant::now());
         }
     }
 }

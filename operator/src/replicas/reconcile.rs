@@ -20,7 +20,7 @@ use crate::disks::DiskMonitor;
 use crate::failures::Failures;
 
 /// In the text of a failure.
-const WORK: &str = "changing replicas";
+pub(super) const WORK: &str = "changing replicas";
 const CONCURRENT_SHARDS: usize = 8;
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reconciles while replicas are changing.
@@ -32,7 +32,7 @@ pub struct ReplicaController {
     pub(super) catalog: Arc<KubernetesCatalog>,
     pub(super) remote: Arc<RemoteShards>,
     disks: Arc<DiskMonitor>,
-    failures: Arc<Failures>,
+    pub(super) failures: Arc<Failures>,
     transfer_cooldown: Mutex<TransferCooldown>,
 }
 
@@ -132,7 +132,13 @@ impl ReplicaController {
         };
         if is_single_and_in_place {
             let pods = &shard.replicas;
-            self.write_status(target, &pods[0], pods).await;
+            let has_log = |pod: &&PodName| {
+                disks
+                    .get(*pod)
+                    .is_some_and(|it| it.shards.contains(&shard.uid))
+            };
+            self.write_status(target, pods.iter().find(has_log), pods)
+                .await;
             return false;
         }
         let holders = disks.iter();
@@ -140,7 +146,7 @@ impl ReplicaController {
         let holders: Vec<_> = holders.map(|(pod, _)| pod.clone()).collect();
         let has_changed = match self.remote.roles(target, &holders).await {
             Ok(Some((leader, voters))) => {
-                self.write_status(target, &leader, &voters_with_disk(&voters, disks))
+                self.write_status(target, Some(&leader), &voters_with_disk(&voters, disks))
                     .await;
                 let may_lead = |pod: &PodName| self.transfer_cooldown().may_lead(shard.uid, pod);
                 let roles = (&leader, voters.as_slice());

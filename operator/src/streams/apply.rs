@@ -20,11 +20,11 @@ use tokio::time::timeout;
 
 use super::adoption::{Adoption, LogPresence, adoption_message, check_adoption};
 use super::moving::observe_move;
-use super::observe::{stream_health, unknown_key};
+use super::observe::stream_health;
 use super::own_pool::reopen_own_pool;
 use super::plan::Decision;
 use super::reconcile::{PlacementSpec, StreamController, pool};
-use super::status::{ObservedHealth, conditions, with_health};
+use super::status::{ObservedHealth, conditions, with_health, without_stream};
 use crate::events::{EventMessage, Severity, condition_events};
 use crate::health::HealthReport;
 use crate::pools::Conditions;
@@ -173,7 +173,7 @@ pub(super) async fn write_status(
         return Ok(());
     }
     let stream = streams.catalog.stream_of(name);
-    let mut health = observed_health(streams, object, stream.as_deref(), pools, &report);
+    let mut health = observed_health(object, stream.as_deref(), pools, &report);
     let (desired, no_pools) = (PlacementSpec::of(object), Conditions::new());
     let moving = stream.as_ref().and_then(|stream| {
         let voters = streams.catalog.reported_voters(&stream.name);
@@ -204,18 +204,18 @@ pub(super) async fn write_health(
     pools: Option<&Conditions>,
 ) -> anyhow::Result<()> {
     let catalog = &streams.catalog;
-    let (Some(object), Some(stream), Some(report)) = (
-        catalog.object(name),
-        catalog.stream_of(name),
-        streams.health.latest(),
-    ) else {
+    let (Some(object), Some(report)) = (catalog.object(name), streams.health.latest()) else {
         return Ok(());
     };
-    let health = observed_health(streams, &object, Some(&stream), pools, &report);
+    let stream = catalog.stream_of(name);
+    let health = observed_health(&object, stream.as_deref(), pools, &report);
     let previous = object.status.as_ref();
     let previous = previous.map_or(&[][..], |status| &status.conditions);
     let now = Time::from_millis(SystemClock.now().as_millis())?;
-    let conditions = with_health(previous, &stream, &health, now);
+    let conditions = match &stream {
+        Some(stream) => with_health(previous, stream, &health, now),
+        None => without_stream(&object, previous, now),
+    };
     if conditions != previous && catalog.write_conditions(&object, &conditions).await? {
         for message in condition_events(previous, &conditions) {
             streams.events.emit(&object.object_ref(&()), message);
@@ -225,7 +225,6 @@ pub(super) async fn write_health(
 }
 
 fn observed_health(
-    streams: &StreamController,
     object: &DataStream,
     stream: Option<&Stream>,
     pools: Option<&Conditions>,
@@ -234,9 +233,6 @@ fn observed_health(
     let factor = object.spec.replication.factor;
     let health = stream.map(|it| stream_health(it, factor, report));
     let mut health = health.unwrap_or_default();
-    if let (None, Some(stream)) = (&health.not_ready, stream) {
-        health.not_ready = unknown_key(stream, report, &streams.disks.key_ids());
-    }
     let of_pool = pools.and_then(|all| all.get(&pool(object)));
     let problem = of_pool.and_then(|it| find(it, ConditionType::Degraded));
     health.pool_problem = problem

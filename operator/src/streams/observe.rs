@@ -1,13 +1,13 @@
 //! Derives the health of a stream from that of its shards. Pure.
 
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
+use anabranch_domain::PodName;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::health::Writes;
 
 use super::status::ObservedHealth;
-use crate::disks::KeyIds;
-use crate::health::HealthReport;
 use crate::health::conditions::{list, not_ready, under_replication};
+use crate::health::{HealthReport, ObservedShard};
 
 pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport) -> ObservedHealth {
     if !stream.is_serving() {
@@ -20,13 +20,15 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
         list(affected.map(|it| describe_shard(&it.shard)))
     };
     let pods = shards.iter().flat_map(|it| &it.shard.replicas);
-    let low_disks = pods.filter(|pod| report.pods.get(*pod).is_some_and(|it| it.is_storage_low));
+    let low_disks = pods.filter(|pod| report.low_disks.contains(*pod));
     let open = stream.shards.values().filter(|it| it.status.is_routable());
     let observed = open.map(|it| report.shards.get(&it.uid));
-    let unobserved = observed.filter(|it| it.is_none_or(|it| !it.has_accepted_writes));
+    let is_observed =
+        |it: &ObservedShard| it.has_accepted_writes && lacking_key(stream, it, report).is_some();
+    let unobserved = observed.filter(|it| !it.is_some_and(is_observed));
     ObservedHealth {
         unobserved: u32::try_from(unobserved.count()).unwrap_or(u32::MAX),
-        not_ready: not_ready(&shards),
+        not_ready: not_ready(&shards).or_else(|| unknown_key(stream, report)),
         lost: with(Writes::Lost),
         majority_lost: with(Writes::MajorityLost),
         low_disks: list(low_disks.map(ToString::to_string)),
@@ -35,20 +37,36 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
     }
 }
 
-/// `Ready=False`, if a pod that leads an open shard has no key for the key id of the stream.
-pub(super) fn unknown_key(
+/// The pods that take the puts of `shard`, and have no key for the key ID of the stream. `None` if that is unknown.
+fn lacking_key<'a>(
     stream: &Stream,
+    shard: &'a ObservedShard,
     report: &HealthReport,
-    key_ids: &KeyIds,
-) -> Option<ConditionUpdate> {
-    let id = stream.encryption.as_ref()?;
-    let open = stream.shards.values().filter(|it| it.status.is_routable());
-    let leaders = open.filter_map(|it| report.shards.get(&it.uid)?.health.leader.as_ref());
-    let lacking = leaders.filter(|pod| {
-        let ids = key_ids.get(*pod);
+) -> Option<Vec<&'a PodName>> {
+    let Some(id) = &stream.encryption else {
+        return Some(Vec::new());
+    };
+    let mut pods = match &shard.health.leader {
+        Some(leader) => vec![report.is_reachable(leader).then_some(leader)?],
+        // The first put elects one of them.
+        None if shard.health.writes == Writes::Accepted => {
+            shard.health.voters.iter().map(|it| &it.pod).collect()
+        }
+        None => return None,
+    };
+    pods.retain(|pod| {
+        let ids = report.pods.get(*pod).and_then(|it| it.key_ids.as_ref());
         ids.is_some_and(|ids| !ids.iter().any(|it| it == id.as_str()))
     });
-    let pods = list(lacking.map(ToString::to_string));
+    Some(pods)
+}
+
+/// `Ready=False`, if a pod that leads an open shard has no key for the key id of the stream.
+fn unknown_key(stream: &Stream, report: &HealthReport) -> Option<ConditionUpdate> {
+    let id = stream.encryption.as_ref()?;
+    let open = stream.shards.values().filter(|it| it.status.is_routable());
+    let lacking = open.filter_map(|it| lacking_key(stream, report.shards.get(&it.uid)?, report));
+    let pods = list(lacking.flatten().map(ToString::to_string));
     (!pods.is_empty()).then(|| {
         let text = format!(
             "the key file of {pods} has no key for the key ID {id}, so puts fail: add the key, or change spec.encryption"
@@ -165,5 +183,56 @@ mod tests {
             health.not_ready.map(|it| it.reason),
             Some(Reason::BelowReserve)
         );
+    }
+
+    #[test]
+    fn a_missing_answer_does_not_prove_that_the_leader_has_the_key() {
+        let mut observer = Observer::new();
+        let mut stream = observer.stream().clone();
+        stream.encryption = "typo".parse().ok();
+        let health = stream_health(&stream, 3, &observer.rounds(1));
+        assert_eq!(health, ObservedHealth::default(), "a default key");
+        observer.pods.get_mut(&pod(0)).expect("a pod").key_ids = Some(Vec::new());
+        let health = stream_health(&stream, 3, &observer.rounds(1));
+        let reason = health.not_ready.map(|it| it.reason);
+        assert_eq!(reason, Some(Reason::ReferenceNotFound));
+        observer.pods.remove(&pod(0));
+        assert_eq!(stream_health(&stream, 3, &observer.rounds(1)).unobserved, 1);
+        (1..3).for_each(|ordinal| observer.replica(ordinal).leader = None);
+        assert_eq!(stream_health(&stream, 3, &observer.rounds(1)).unobserved, 1);
+    }
+
+    #[test]
+    fn a_full_disk_ends_only_with_an_answer_of_its_pod() {
+        let mut observer = Observer::new();
+        let roomy = observer.pods[&pod(0)].clone();
+        let leader = observer.pods.get_mut(&pod(0)).expect("a pod");
+        leader.is_storage_low = true;
+        observer.rounds(3);
+        observer.pods.remove(&pod(0));
+        let report = observer.rounds(1);
+        let health = stream_health(observer.stream(), 3, &report);
+        assert_eq!(health.low_disks, "p-0");
+        let reason = health.not_ready.map(|it| it.reason);
+        assert_eq!(reason, Some(Reason::BelowReserve));
+        observer.pods.insert(pod(0), roomy);
+        assert_eq!(lasting(observer, 3), ObservedHealth::default());
+    }
+
+    #[test]
+    fn lost_logs_are_back_only_with_an_answer_of_their_pod() {
+        let mut observer = Observer::new();
+        let restored = observer.pods[&pod(1)].clone();
+        let emptied = observer.pods.values_mut().skip(1);
+        emptied.for_each(|it| it.replicas.clear());
+        observer.rounds(3);
+        for silent in [1, 0] {
+            observer.pods.remove(&pod(silent));
+            let report = observer.rounds(2);
+            let health = stream_health(observer.stream(), 3, &report);
+            assert_ne!(health.majority_lost, "", "p-{silent} is silent");
+        }
+        observer.pods.insert(pod(1), restored);
+        assert_eq!(lasting(observer, 3).majority_lost, "");
     }
 }

@@ -23,7 +23,6 @@ use super::reconciled::write_reconciled;
 use crate::apply_cache::ApplyCache;
 use crate::autoscaling::StatusCache;
 use crate::consumers::ConsumerLagStatus;
-use crate::disks::DiskMonitor;
 use crate::events::{EventRecorder, refused_reshard_event};
 use crate::failures::Failures;
 use crate::health::HealthMonitor;
@@ -38,7 +37,6 @@ pub struct StreamController {
     pub namespace: String,
     pub catalog: Arc<KubernetesCatalog>,
     pub pods: Arc<RemoteShards>,
-    pub disks: Arc<DiskMonitor>,
     pub health: Arc<HealthMonitor>,
     /// Source of UIDs.
     pub entropy: Arc<dyn Entropy>,
@@ -56,9 +54,13 @@ impl StreamController {
     /// Updates the conditions of all streams that follow from the health of their shards.
     pub async fn write_health(&self, pools: Option<&Conditions>) {
         let objects = self.catalog.data_streams();
-        let writes = objects.iter().map(|object| async move {
-            let name = object.name_any();
-            if let Err(failure) = write_health(self, &name, pools).await {
+        let names: Vec<_> = objects.iter().map(DataStream::name_any).collect();
+        self.write_health_of(&names, pools).await;
+    }
+
+    async fn write_health_of(&self, names: &[String], pools: Option<&Conditions>) {
+        let writes = names.iter().map(|name| async move {
+            if let Err(failure) = write_health(self, name, pools).await {
                 warn!(stream = name, %failure, "status of stream not written, retrying");
             }
         });
@@ -190,21 +192,31 @@ pub async fn write_statuses(
         return;
     }
     let generations = &reconciled.generations;
+    // A failed reconcile must not leave `Ready` as it was.
+    let decided: BTreeSet<_> = reconciled.decisions.iter().map(|(name, _)| name).collect();
+    let undecided = generations.keys().filter(|name| !decided.contains(name));
+    let undecided: Vec<_> = undecided.cloned().collect();
+    streams.write_health_of(&undecided, pools).await;
     let writes = reconciled
         .decisions
         .iter()
         .map(|(name, decision)| async move {
             let generation = generations.get(name).copied().flatten();
-            if let Err(failure) = write_status(streams, (name, generation), decision, pools).await {
+            let written = write_status(streams, (name, generation), decision, pools).await;
+            let error = written.err().map(|failure| {
                 warn!(stream = name, %failure, "status of stream not written, retrying");
-            }
+                format!(
+                    "writing the status failed: {}",
+                    with_causes(failure.as_ref())
+                )
+            });
+            (name, error)
         });
     let writes = stream::iter(writes.collect::<Vec<_>>());
-    writes
-        .buffer_unordered(CONCURRENT_STREAMS)
-        .collect::<()>()
-        .await;
-    let decided = reconciled.decisions.iter().map(|(name, _)| (name, None));
+    let written: Vec<_> = writes.buffer_unordered(CONCURRENT_STREAMS).collect().await;
+    let decided = written
+        .iter()
+        .map(|(name, error)| (*name, error.as_deref()));
     let failed = reconciled.errors.iter();
     let failed = failed.map(|(name, error)| (name, Some(error.as_str())));
     let writes = decided.chain(failed).map(|(name, error)| async move {

@@ -1,6 +1,8 @@
 //! Builds the conditions of a `DataStream`. Pure.
 
-use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, find, record};
+use anabranch_crds::condition::{
+    Condition, ConditionType, ConditionUpdate, Reason, find, holds, record,
+};
 use anabranch_crds::schedule::Schedule;
 use anabranch_crds::{DataStream, Time};
 use anabranch_domain::catalog::{Stream, StreamStatus};
@@ -84,10 +86,29 @@ pub(super) fn with_health(
                 amend(&mut conditions, update, now);
             }
         }
-    } else if stream.status == StreamStatus::Creating && before.is_none() {
-        // The first reconcile of a stream with hundreds of shards takes long.
-        let creating = ready(Some(stream), &Decision::None, health, None);
-        amend(&mut conditions, creating, now);
+    } else if !stream.is_serving() && before.is_none_or(|it| it == Reason::AsExpected) {
+        // A reconcile can fail, and the first one of a stream with hundreds of shards takes long.
+        let not_ready = ready(Some(stream), &Decision::None, health, None);
+        amend(&mut conditions, not_ready, now);
+    }
+    conditions
+}
+
+/// `conditions` of an object that has no stream. They can come from a backup, or from before its deletion.
+pub(super) fn without_stream(
+    object: &DataStream,
+    conditions: &[Condition],
+    now: Time,
+) -> Vec<Condition> {
+    let mut conditions = conditions.to_vec();
+    if holds(&conditions, ConditionType::Ready) {
+        let (reason, text) = if object.metadata.deletion_timestamp.is_some() {
+            (Reason::Deleting, "the stream is being deleted")
+        } else {
+            (Reason::Creating, "the stream has no shards yet")
+        };
+        let not_ready = ConditionUpdate::does_not_hold(ConditionType::Ready, reason, text);
+        amend(&mut conditions, not_ready, now);
     }
     conditions
 }
@@ -282,7 +303,7 @@ fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
         return ConditionUpdate::does_not_hold(
             kind,
             Reason::NotDetected,
-            "every pod has free disk space",
+            "no pod has reported an almost full disk",
         );
     }
     ConditionUpdate::holds(
@@ -327,7 +348,6 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
 #[cfg(test)]
 mod tests {
     use anabranch_crds::DataStreamSpec;
-    use anabranch_crds::condition::holds;
 
     use super::*;
     use crate::health::fixture::Observer;
@@ -377,6 +397,26 @@ mod tests {
         assert!(holds(&degraded, ConditionType::Degraded));
         let healed = with_health(&degraded, stream, &ObservedHealth::default(), now);
         assert_eq!(healed, healthy);
+    }
+
+    #[test]
+    fn a_stream_that_does_not_serve_is_not_ready_before_its_reconcile_ends() {
+        let (observer, now) = (Observer::new(), Time::from_millis(1_000).expect("a time"));
+        let object = DataStream::new("clicks", DataStreamSpec::default());
+        let (mut stream, health) = (observer.stream().clone(), ObservedHealth::default());
+        let healthy = conditions(&object, Some(&stream), &Decision::None, &health, now);
+        for (status, before, reason) in [
+            (StreamStatus::Creating, &[][..], Reason::Creating),
+            (StreamStatus::Deleting, &healthy[..], Reason::Deleting),
+        ] {
+            stream.status = status;
+            let after = with_health(before, &stream, &health, now);
+            let ready = find(&after, ConditionType::Ready).map(|it| it.reason);
+            assert_eq!(ready, Some(reason));
+        }
+        let restored = without_stream(&object, &healthy, now);
+        assert!(!holds(&restored, ConditionType::Ready));
+        assert_eq!(without_stream(&object, &[], now), []);
     }
 
     #[test]

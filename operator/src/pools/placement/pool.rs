@@ -129,7 +129,7 @@ impl PlacedShard {
     }
 
     /// Whether the voters are exactly the assigned pods, and as many as the replication factor.
-    pub(super) fn is_stable(&self) -> bool {
+    pub fn is_stable(&self) -> bool {
         self.replicas.len() == self.replica_count()
             && self.voters.len() == self.replicas.len()
             && self.replicas.iter().all(|pod| self.voters.contains(pod))

@@ -1,0 +1,110 @@
+//! Writes the leader and the conditions of `Shard` objects. They are no part of the catalog.
+
+use anabranch_catalog::CatalogError;
+use anabranch_crds::condition::{ConditionUpdate, record};
+use anabranch_crds::shard::ShardStatus;
+use anabranch_crds::{Shard, Time};
+use anabranch_domain::{PodName, ShardId, StreamName};
+use futures_util::future::join_all;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+
+use crate::client::Planned;
+use crate::writes::{Kind, Verb, Write};
+use crate::{KubernetesCatalog, View};
+
+/// Writes at the same time, and under one hold of the write lock.
+pub const HEALTH_WRITES_MAX: usize = 16;
+
+pub struct ShardHealthUpdate {
+    pub stream: StreamName,
+    pub shard: ShardId,
+    pub leader: Option<PodName>,
+    pub conditions: Vec<ConditionUpdate>,
+}
+
+impl KubernetesCatalog {
+    /// Makes those `updates` that change something. They are computed after the wait for other writes, which can be long.
+    pub async fn report_shard_health(
+        &self,
+        updates: impl FnOnce() -> Vec<ShardHealthUpdate>,
+        now: Time,
+    ) -> Result<(), CatalogError> {
+        let _guard = self.shared.write_lock.lock().await;
+        let updates = updates();
+        let planned = {
+            let view = self.shared.view();
+            let planned = updates.iter().filter_map(|update| {
+                let (_, known) = view.shard(&update.stream, update.shard)?;
+                let patch = health_patch(known.status.as_ref()?, update, now)?;
+                Some(plan(&view, known, &patch))
+            });
+            planned.collect()
+        };
+        self.execute_all(planned).await
+    }
+
+    /// Removes the leader and the conditions of some shards that outlive their stream. Nobody observes them.
+    pub async fn clear_health_of_retained_shards(&self) -> Result<(), CatalogError> {
+        let planned = || {
+            let (view, snapshot) = (self.shared.view(), self.shared.newest.load());
+            let outdated = view.objects.shards.values().filter(|it| {
+                let stream = view.name_of.get(&it.spec.stream);
+                stream.is_none_or(|name| !snapshot.streams.contains_key(name))
+                    && (it.status.as_ref()).is_some_and(|it| !it.conditions.is_empty())
+            });
+            let patch = json!({ "leader": null, "conditions": null });
+            let planned = outdated.map(|it| plan(&view, it, &patch));
+            planned.take(HEALTH_WRITES_MAX).collect::<Vec<_>>()
+        };
+        // The usual case. It does not wait for the write lock.
+        if planned().is_empty() {
+            return Ok(());
+        }
+        let _guard = self.shared.write_lock.lock().await;
+        self.execute_all(planned()).await
+    }
+
+    /// A failed write does not keep the others from being made.
+    async fn execute_all(&self, planned: Vec<Planned>) -> Result<(), CatalogError> {
+        let mut writes = Vec::new();
+        for it in planned {
+            writes.push(self.shared.execute(it));
+        }
+        let results = join_all(writes).await;
+        results.into_iter().try_for_each(Self::ignore_conflict)
+    }
+}
+
+fn plan(view: &View, shard: &Shard, status: &Value) -> Planned {
+    let write = Write {
+        kind: Kind::Shard,
+        name: shard.name_any(),
+        stream: shard.spec.stream.clone(),
+        verb: Verb::PatchStatus(json!({ "status": status })),
+    };
+    Planned::on(&view.objects, vec![write])
+}
+
+fn health_patch(status: &ShardStatus, update: &ShardHealthUpdate, now: Time) -> Option<Value> {
+    let mut conditions = status.conditions.clone();
+    for condition in &update.conditions {
+        // Without a generation: health does not follow from the spec.
+        record(&mut conditions, condition.clone(), None, now);
+    }
+    let leader = update.leader.as_ref().map(PodName::as_str);
+    let has_changed = conditions != status.conditions || leader != status.leader.as_deref();
+    has_changed.then(|| json!({ "leader": leader, "conditions": conditions }))
+}
+
+/// Whether the stream is the same with either version of its shard. A new snapshot costs every process time in proportion
+/// to the size of the stream, and one pod changes the health of all its shards at once.
+pub(crate) fn differs_only_in_health(before: &Shard, after: &Shard) -> bool {
+    let mut before = before.clone();
+    (before.metadata.resource_version).clone_from(&after.metadata.resource_version);
+    if let (Some(before), Some(after)) = (&mut before.status, &after.status) {
+        before.leader.clone_from(&after.leader);
+        before.conditions.clone_from(&after.conditions);
+    }
+    before == *after
+}

@@ -6,14 +6,13 @@ use std::time::Duration;
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp};
 use futures_util::future::{BoxFuture, join_all};
-use tokio::time::timeout;
 use tonic::{Response, Status};
 
 use super::{RemoteShards, messages};
 use crate::proto as pb;
 use crate::proto::refused::Reason;
 use crate::remote::Client;
-use crate::responses::{ShardResponse, describe};
+use crate::responses::{ShardResponse, describe, within};
 use crate::shard_logs::{LogsError, ShardLogs, ShardTarget};
 
 /// Timeout of one command. Creating a log, or freeing the space of a large one, waits for the disk.
@@ -83,7 +82,9 @@ impl ShardLogs for RemoteShards {
                 let mut client = self.client(pod).map_err(status_error(target))?;
                 let response = call_pod(target, client.facts(request.clone())).await?;
                 match response.outcome {
-                    Some(Outcome::Facts(facts)) if facts.has_records => return Ok(true),
+                    Some(Outcome::Facts(facts)) if facts.has_records || is_written(&facts) => {
+                        return Ok(true);
+                    }
                     Some(Outcome::Facts(_)) => {}
                     Some(Outcome::Refused(refused)) if refused.reason() == Reason::NoReplica => {}
                     Some(Outcome::Refused(refused)) => return Err(pod_error(target, refused.text)),
@@ -250,16 +251,10 @@ impl RemoteShards {
     }
 
     pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
-        let mut client = self.client(pod).map_err(|status| describe(&status))?;
-        let response = timeout(
-            DESCRIBE_TIMEOUT,
-            client.describe(pb::DescribeRequest::default()),
-        )
-        .await;
-        let response = response
-            .map_err(|_| format!("no response within {DESCRIBE_TIMEOUT:?}"))?
-            .map_err(|status| describe(&status))?;
-        Ok(response.into_inner())
+        let request = pb::DescribeRequest::default();
+        let call = async { self.client(pod)?.describe(request).await };
+        let response = within(DESCRIBE_TIMEOUT, call).await;
+        response.map_err(|status| describe(&status))
     }
 
     /// Returns the state of a pod's disk.
@@ -456,14 +451,14 @@ async fn call_pod<T>(
     target: ShardTarget<'_>,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, LogsError> {
-    match timeout(COMMAND_TIMEOUT, call).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(status_error(target)(status)),
-        Err(_) => Err(pod_error(
-            target,
-            format!("no response within {COMMAND_TIMEOUT:?}"),
-        )),
-    }
+    let response = within(COMMAND_TIMEOUT, call).await;
+    response.map_err(status_error(target))
+}
+
+/// Whether an open log has ever had a record. Earlier releases tell only this.
+fn is_written(facts: &pb::Facts) -> bool {
+    facts.next_ordinal > 0
+        && messages::phase_from(facts.phase).is_ok_and(|it| it == ShardPhase::Open)
 }
 
 fn check_refused(target: ShardTarget<'_>, refused: Option<pb::Refused>) -> Result<(), LogsError> {

@@ -49,7 +49,8 @@ pub trait ShardLogs: Send + Sync + 'static {
         floor: Timestamp,
     ) -> BoxFuture<'a, Result<(), LogsError>>;
 
-    /// Whether the log has a record that is not trimmed. `false` if the log does not exist.
+    /// Whether the log has a record that is not trimmed. `false` if the log does not exist. Trimmed records of an open log may
+    /// count too.
     fn has_records<'a>(&'a self, target: ShardTarget<'a>)
     -> BoxFuture<'a, Result<bool, LogsError>>;
 

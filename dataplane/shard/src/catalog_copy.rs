@@ -66,6 +66,10 @@ impl CatalogCopy {
         has_log: impl Fn(ShardUid) -> bool,
     ) -> Result<(), StoreError> {
         let mut entries = self.entries.lock().await;
+        for (uid, entry) in &mut current {
+            // Records have this time in their numbers. Only objects from a backup have another one.
+            entry.created = entries.get(uid).map_or(entry.created, |it| it.created);
+        }
         current.retain(|(uid, entry)| entries.get(uid) != Some(entry));
         let gone: Vec<_> = entries.keys().copied().filter(|it| !has_log(*it)).collect();
         if current.is_empty() && gone.is_empty() {
@@ -159,6 +163,24 @@ mod tests {
         assert_eq!(open().entries().await, HashMap::from([(SHARD, entry())]));
         open().update(Vec::new(), |_| false).await.expect("stored");
         assert!(open().entries().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn the_time_in_the_sequence_numbers_is_never_replaced() {
+        let copy = CatalogCopy::open(Arc::new(MemoryStore::new())).expect("opened");
+        let longer = CatalogEntry {
+            retention_hours: 72,
+            ..entry()
+        };
+        let restored = CatalogEntry {
+            created: Timestamp::from_millis(2),
+            ..longer.clone()
+        };
+        for entry in [entry(), restored] {
+            let stored = copy.update(vec![(SHARD, entry)], |_| true).await;
+            stored.expect("stored");
+        }
+        assert_eq!(copy.entries().await[&SHARD], longer);
     }
 
     #[tokio::test]

@@ -128,11 +128,12 @@ pub(crate) async fn unread(journal: &Arc<Journal>, next_ordinal: u64) -> Result<
     })
 }
 
-/// Whether a record is left that is not trimmed. `journal` must be loaded.
+/// Whether a record is left that is not trimmed, also one that is not known to be committed. `journal` must be loaded.
 pub(crate) async fn has_records(journal: &Arc<Journal>) -> Result<bool, ReadError> {
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
     let oldest = locate(journal, ReadFrom::TrimHorizon).await?;
-    Ok(oldest.ordinal < high_watermark.next_ordinal)
+    let stored = journal.entry_position().map_or(0, |it| it.first_ordinal);
+    Ok(oldest.ordinal < high_watermark.next_ordinal.max(stored))
 }
 
 fn end_of(high_watermark: HighWatermark) -> Resume {

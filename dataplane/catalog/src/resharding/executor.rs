@@ -14,6 +14,7 @@ use anabranch_process::Entropy;
 use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
 use anabranch_store::{StoreError, failpoints as store_failpoints};
 use futures_util::future::try_join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tracing::{debug, info, warn};
 
 use super::failpoints;
@@ -43,6 +44,8 @@ pub enum ReshardError {
     Injected(StoreError),
     #[error("other processes changed the stream {OVERTAKEN_MAX} times in a row")]
     Overtaken,
+    #[error("the catalog is older than the logs: {0} has been open before")]
+    AlreadyOpened(ShardId),
 }
 
 enum RoundResult {
@@ -229,12 +232,72 @@ impl Executor {
         }
     }
 
+    /// After a restore of the catalog, an operation can be complete. To finish it again would give its children another
+    /// creation time, and their records other sequence numbers.
+    async fn require_unused(&self, round: &Round<'_>, id: ShardId) -> Result<(), ReshardError> {
+        let child = find_shard(round.stream, id)?;
+        if child.replicas.is_empty() {
+            return Ok(());
+        }
+        let facts = round.facts.get(&child.uid);
+        let is_closed = facts.is_some_and(|it| it.phase == ShardPhase::Closed);
+        if !is_closed && !self.majority_has_records(round.stream, child).await? {
+            return Ok(());
+        }
+        // Another process may have finished it a moment ago.
+        let snapshot = self.catalog.snapshot();
+        let current = snapshot.stream(round.stream.name.as_str());
+        match current.and_then(|it| it.shards.get(&id)) {
+            Some(it) if it.opened_at.is_none() => Err(ReshardError::AlreadyOpened(id)),
+            _ => Err(ReshardError::Logs(LogsError::StaleEpoch)),
+        }
+    }
+
+    /// Asks the first majority that answers. Any majority has a replica with each acknowledged record.
+    async fn majority_has_records(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+    ) -> Result<bool, ReshardError> {
+        let mut answers = FuturesUnordered::new();
+        for pod in &shard.replicas {
+            answers.push(async move {
+                let replica = Shard {
+                    replicas: vec![pod.clone()],
+                    ..shard.clone()
+                };
+                self.logs
+                    .has_records(ShardTarget::of(stream, &replica))
+                    .await
+            });
+        }
+        let (mut empty, mut result) = (0, Ok(false));
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(true) => return Ok(true),
+                Ok(false) if (empty + 1) * 2 > shard.replicas.len() => return Ok(false),
+                Ok(false) => empty += 1,
+                Err(failure) => result = Err(ReshardError::Logs(failure)),
+            }
+        }
+        result
+    }
+
     async fn finish(
         &self,
         round: &Round<'_>,
         finished: Vec<FinishedOperation>,
     ) -> Result<(), ReshardError> {
         pass(failpoints::BEFORE_FINISH)?;
+        let running = round.reshard.running.iter();
+        let complete = running.filter(|it| finished.iter().any(|done| done.epoch == it.epoch));
+        let children: Vec<_> = complete.flat_map(|it| it.children.clone()).collect();
+        try_join_all(
+            children
+                .into_iter()
+                .map(|id| self.require_unused(round, id)),
+        )
+        .await?;
         let count = finished.len();
         if let ReshardKind::Uniform { target } = round.reshard.kind
             && target > OPEN_SHARDS_MAX

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
-use super::Executor;
+use super::{Executor, ReshardError};
 use crate::local::LocalCatalog;
 use crate::{Catalog, CatalogError};
 
@@ -387,6 +387,70 @@ async fn a_split_into_sixteen_survives_a_crash_at_every_step() {
         reason: "test".into(),
     };
     survives_every_crash(|| split().into(), 1, 16).await;
+}
+
+/// The catalog of a cluster: its shards have pods.
+struct Placed(Arc<dyn Catalog>);
+
+impl Catalog for Placed {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        let mut snapshot = Snapshot::clone(&self.0.snapshot());
+        let mut stream = Stream::clone(&snapshot.streams[&name()]);
+        let pods = ["p-0", "p-1", "p-2"].map(|pod| pod.parse().expect("a pod's name"));
+        for shard in stream.shards.clone().values() {
+            let placed = Shard {
+                replicas: pods.to_vec(),
+                ..Shard::clone(shard)
+            };
+            stream.shards.insert(placed.id, placed.into());
+        }
+        snapshot.streams.insert(name(), stream.into());
+        snapshot.into()
+    }
+
+    fn commit(&self, change: Change) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
+        self.0.commit(change)
+    }
+
+    fn subscribe(&self) -> watch::Receiver<u64> {
+        self.0.subscribe()
+    }
+}
+
+#[tokio::test]
+async fn a_catalog_from_the_middle_of_a_split_does_not_renumber_the_records_of_a_child() {
+    for has_record in [false, true] {
+        let process = Disk::new().start();
+        process.create(1).await;
+        let split = SplitShard {
+            stream: name(),
+            shard: shard_id(0),
+            new_starting_hash_key: HashKey::new(7),
+            reason: "test".into(),
+        };
+        process.change(split).await;
+        // It begins, creates two logs, closes one and activates two.
+        let interrupted = crashing_executor(&process, &CrashPlan::new(Crash::Before(6)));
+        assert!(interrupted.run(&name(), STREAM).await.is_err());
+        let child = Arc::clone(&process.stream().shards[&shard_id(2)]);
+        if has_record {
+            process.append(&child, "new").await.expect("activated");
+        }
+        let executor = Executor {
+            catalog: Arc::new(Placed(process.catalog.clone())),
+            ..process.executor()
+        };
+        let result = executor.run(&name(), STREAM).await;
+        if has_record {
+            let is_stopped =
+                matches!(result, Err(ReshardError::AlreadyOpened(id)) if id == child.id);
+            assert!(is_stopped, "{result:?}");
+            assert_eq!(process.stream().shards[&child.id], child);
+        } else {
+            result.expect("finished");
+            check_stable(&process, 2).await;
+        }
+    }
 }
 
 #[tokio::test]

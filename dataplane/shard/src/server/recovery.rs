@@ -53,7 +53,10 @@ impl ShardServer {
                 }
                 log.epoch = summary.epoch;
                 log.children = summary.children.iter().map(|id| id.index()).collect();
+                // After a start, the last records are applied only when a leader is elected.
+                let end = handle.journal().entry_position();
                 log.facts = Some(pb::Facts {
+                    next_ordinal: end.map_or(summary.next_ordinal, |it| it.first_ordinal),
                     voters: voters.iter().map(messages::replica_to).collect(),
                     ..messages::facts_to(&summary)
                 });

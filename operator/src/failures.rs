@@ -1,4 +1,4 @@
-//! Failures of the background work on streams, for their condition `Reconciled`.
+//! Failures of the background work on streams and pools, for their condition `Reconciled`.
 //!
 //! Such work fails for a moment whenever a pod restarts or a leader is elected. Only failures that last are reported.
 
@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use anabranch_crds::Time;
+use anabranch_crds::condition::{Condition, ConditionUpdate, find, record};
 
 /// A failure is reported after it has lasted this long.
 const PERIOD: Duration = Duration::from_secs(15);
@@ -25,7 +28,7 @@ impl Failure {
     }
 }
 
-/// The stream's name, or `None` for work on all streams, and what the work is.
+/// The stream's name, a [`pool_key`], or `None` for work on all streams, and what the work is.
 type Key = (Option<String>, &'static str);
 
 #[derive(Debug, Default)]
@@ -62,6 +65,11 @@ impl Failures {
         state.failures.insert(key, failure);
     }
 
+    /// Records that `work` has failed for a pool. Its streams show the condition of the pool.
+    pub fn record_pool(&self, pool: &str, work: &'static str, error: &dyn Display) {
+        self.record(Some(&pool_key(pool)), work, error, Instant::now());
+    }
+
     /// Records that `work` has succeeded or made progress.
     pub fn end(&self, stream: Option<&str>, work: &'static str) {
         self.lock()
@@ -77,12 +85,25 @@ impl Failures {
 
     /// The text of a failure that lasts, of this stream or of all.
     pub fn lasting(&self, stream: &str, now: Instant) -> Option<String> {
+        let of_all = self.lasting_of(None, now);
+        of_all.or_else(|| self.lasting_of(Some(stream), now))
+    }
+
+    pub fn lasting_of_pool(&self, pool: &str, now: Instant) -> Option<String> {
+        self.lasting_of(Some(&pool_key(pool)), now)
+    }
+
+    /// The texts of all failures, also of those that do not last yet.
+    #[cfg(test)]
+    pub(crate) fn texts(&self) -> Vec<String> {
         let state = self.lock();
-        let of = |owner: Option<String>| {
-            let from = state.failures.range((owner.clone(), "")..);
-            from.take_while(move |((it, _), _)| *it == owner)
-        };
-        let mut failures = of(None).chain(of(Some(stream.to_owned())));
+        state.failures.values().map(|it| it.text.clone()).collect()
+    }
+
+    fn lasting_of(&self, owner: Option<&str>, now: Instant) -> Option<String> {
+        let state = self.lock();
+        let from = state.failures.range((owner.map(str::to_owned), "")..);
+        let mut failures = from.take_while(|((it, _), _)| it.as_deref() == owner);
         let found = failures.find(|(_, it)| it.is_recent(now) && it.first + PERIOD <= it.last);
         found.map(|(_, failure)| failure.text.clone())
     }
@@ -90,6 +111,24 @@ impl Failures {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// No name of a stream has a slash.
+fn pool_key(pool: &str) -> String {
+    format!("pool/{pool}")
+}
+
+/// Records `update` as if no other one of its type had been recorded since the conditions were `stored`.
+pub fn overrule(
+    conditions: &mut Vec<Condition>,
+    stored: &[Condition],
+    update: ConditionUpdate,
+    generation: Option<i64>,
+    now: Time,
+) {
+    conditions.retain(|it| it.kind != update.kind);
+    conditions.extend(find(stored, update.kind).cloned());
+    record(conditions, update, generation, now);
 }
 
 #[cfg(test)]

@@ -126,20 +126,36 @@ async fn run_as_leader(
     };
     let failures = Arc::default();
     let tls = if settings.internal_tls_managed {
-        installations::certificates_from_secret(&process, &own, &settings, &failures, shutdown)
-            .await?
+        let tls =
+            installations::certificates_from_secret(&process, &own, &settings, &failures, shutdown);
+        reported(&process, &own, Box::pin(tls)).await?
     } else {
         tls
     };
-    let own = Namespace {
+    let namespace = Namespace {
         process: Arc::clone(&process),
-        name: own,
+        name: own.clone(),
         settings,
         tls,
         failures,
     };
-    tokio::try_join!(own.run(shutdown), other_namespaces)?;
+    let running = reported(&process, &own, Box::pin(namespace.run(shutdown)));
+    tokio::try_join!(running, other_namespaces)?;
     Ok(())
+}
+
+/// Writes a failure of `work` to the conditions in `namespace`, before it ends the process.
+async fn reported<T>(
+    process: &Process,
+    namespace: &str,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let result = work.await;
+    if let Err(failure) = &result {
+        let text = format!("{failure:#}");
+        installations::start_failure::report(&process.client, namespace, &text).await;
+    }
+    result
 }
 
 async fn serve_admin(

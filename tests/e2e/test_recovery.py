@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -15,6 +17,7 @@ from e2e.test_storage import events, put
 from harness.cluster import Cluster
 
 Records = dict[str, list[tuple[int, str]]]
+REOPENED = {"phase": "Open", "closedAt": None, "endingSequenceNumber": None}
 ONE = {"replication": {"factor": 1}}
 #: A shard pod has stored a change of the catalog within this time.
 COPY_SECONDS = 1
@@ -47,6 +50,21 @@ def lose_objects(installation: Installation, stream: str) -> None:
     installation.kubectl("delete", "shards", "--selector", f"anabranch.dev/stream={stream}")
     for reshard in objects(installation, "reshards", stream):
         installation.kubectl("delete", "reshard", reshard["metadata"]["name"], "--ignore-not-found")
+
+
+@contextmanager
+def without_operator(installation: Installation) -> Iterator[None]:
+    operator = ("pods", "--selector", "app.kubernetes.io/component=operator")
+    installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=0")
+    try:
+        installation.until("no operator runs", lambda: not installation.get(*operator)["items"])
+        yield
+    finally:
+        installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=1")
+
+
+def patch_status(installation: Installation, name: str, status: dict) -> None:
+    installation.kubectl("patch", name, "--subresource=status", "--type=merge", "--patch", json.dumps({"status": status}))
 
 
 def until_pods_are_gone(installation: Installation, pool: str) -> None:
@@ -146,20 +164,36 @@ def test_objects_from_before_a_split_get_the_children_and_the_parent_is_not_spli
     put_more(installation, "older", sent)
     listed = shards(installation, "older")
 
-    operator = ("pods", "--selector", "app.kubernetes.io/component=operator")
-    installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=0")
-    try:
-        installation.until("no operator runs", lambda: not installation.get(*operator)["items"])
-        reopened = {"phase": "Open", "closedAt": None, "endingSequenceNumber": None}
+    with without_operator(installation):
         installation.kubectl("delete", "shard/older-1", "shard/older-2", "reshard/older-split")
-        for name, old in (("shard/older-0", reopened), ("datastream/older", status)):
-            installation.kubectl("patch", name, "--subresource=status", "--type=merge", "--patch", json.dumps({"status": old}))
+        patch_status(installation, "shard/older-0", REOPENED)
+        patch_status(installation, "datastream/older", status)
         # As a deployment tool would, right after the restore.
         installation.kubectl("scale", "datastream/older", "--replicas=2")
-    finally:
-        installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=1")
     installation.until("the children are back", lambda: installation.has_shards("older", 2), 120)
     until_serves(installation, "older", listed, sent)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("has_pods", [True, False])
+def test_objects_from_the_middle_of_a_split_change_no_sequence_number(installation: Installation, has_pods: bool) -> None:
+    name = "placed" if has_pods else "unplaced"
+    installation.stream(name, 1, pool="shared", deletionPolicy="Delete")
+    sent = put(installation, name, 20)
+    split(installation, name, 2)
+    put_more(installation, name, sent)
+    listed = shards(installation, name)
+
+    with without_operator(installation):
+        patch_status(installation, f"datastream/{name}", {"phase": "Updating"})
+        patch_status(installation, f"reshard/{name}-split", {"phase": "Running", "operationsDone": 0})
+        patch_status(installation, f"shard/{name}-0", REOPENED)
+        for child in (f"shard/{name}-1", f"shard/{name}-2"):
+            patch_status(installation, child, {"phase": "Creating", "openedAt": None})
+            spec = {"created": installation.get("shard", f"{name}-0")["spec"]["created"]} | ({} if has_pods else {"replicas": []})
+            installation.kubectl("patch", child, "--type=merge", "--patch", json.dumps({"spec": spec}))
+    installation.until("the parent is closed", lambda: installation.get("shard", f"{name}-0")["status"].get("closedAt"), 120)
+    until_serves(installation, name, listed, sent)
 
 
 @pytest.mark.nightly

@@ -69,6 +69,43 @@ def test_a_stream_waits_for_the_lost_pool_that_has_its_records(installation: Ins
     installation.kubectl("delete", "shardpool", "blue")
 
 
+def test_a_stream_that_starts_beside_an_unread_claim_says_so_until_the_claim_is_read(installation: Installation) -> None:
+    def needed(stream: str) -> dict:
+        return installation.condition(stream, "RecoveryNeeded")
+
+    def delete_pool() -> None:
+        installation.until("the pool is unused", lambda: installation.get("shardpool", "grey")["status"]["streams"] == 0)
+        installation.kubectl("delete", "shardpool", "grey")
+        until_pods_are_gone(installation, "grey")
+
+    def forget_the_streams() -> None:
+        """As a claim of an earlier release."""
+        installation.kubectl("annotate", "pvc/data-grey-shards-0", "anabranch.dev/streams-", "anabranch.dev/streams-read-from-")
+
+    spec = {"pool": "shared", "deletionPolicy": "Delete"}
+    installation.apply("ShardPool", "grey", {})
+    installation.stream("senior", 1, **spec)
+    installation.stream("unaware", 1, pool="grey")
+    put(installation, "unaware", 5)
+    lose_objects(installation, "unaware")
+    delete_pool()
+    forget_the_streams()
+
+    installation.stream("unaware", 1, **spec)
+    installation.until_the_operator_looked()
+    assert needed("unaware")["status"] == "Unknown" and needed("senior") == {}
+    installation.kubectl(*needed("unaware")["message"].rpartition("kubectl ")[2].split())
+    installation.until("the command ends it", lambda: needed("unaware") == {})
+
+    installation.kubectl("delete", "datastream", "unaware", "--timeout=60s")
+    forget_the_streams()
+    installation.stream("unaware", 1, **spec)
+    installation.apply("ShardPool", "grey", {})
+    installation.until("its records are found", lambda: needed("unaware")["reason"] == "OrphanedLogs", 90)
+    delete_pool()
+    installation.kubectl("delete", "pvc", "data-grey-shards-0")
+
+
 def test_a_claim_that_is_restored_beyond_the_pods_of_a_running_pool_is_read(installation: Installation) -> None:
     installation.stream("late", 1)
     put(installation, "late", 20)

@@ -8,6 +8,7 @@ import pytest
 
 from cluster.kubectl import KubectlError
 from e2e.installation import Installation, Load, make_namespace, release
+from e2e.test_recovery import without_operator
 
 pytestmark = pytest.mark.nightly
 
@@ -67,6 +68,27 @@ def test_an_error_of_the_operator_reaches_the_stream(installation: Installation)
     installation.kubectl("wait", "--for=condition=Reconciled", "datastream/hindered")
 
 
+def test_a_claim_that_cannot_be_annotated_reaches_the_pool_and_its_stream(installation: Installation) -> None:
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["persistentvolumeclaims"]}
+    check = "object.metadata.name != 'data-unlisted-shards-0' || !('anabranch.dev/streams' in object.metadata.annotations)"
+    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": check, "message": "no annotations"}]}
+    specs = {
+        "ValidatingAdmissionPolicy": policy,
+        "ValidatingAdmissionPolicyBinding": {"policyName": "unlisted", "validationActions": ["Deny"]},
+    }
+    for kind, spec in specs.items():
+        document = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": "unlisted"}, "spec": spec}
+        installation.cluster.kubectl.apply(json.dumps(document))
+    try:
+        installation.stream("unlisted", 1)
+        installation.until("it is said", lambda: installation.condition("unlisted", "Reconciled")["status"] == "False")
+        message = installation.condition("unlisted", "Reconciled")["message"]
+        assert message.startswith("ShardPool unlisted: listing the streams on a claim failed") and "no annotations" in message
+    finally:
+        installation.cluster.kubectl("delete", ",".join(specs), "unlisted")
+    installation.kubectl("wait", "--for=condition=Reconciled", "datastream/unlisted")
+
+
 def with_streams(installation: Installation, namespace: str, *values: str) -> Installation:
     """Another installation, with a stream of each deletion policy."""
     make_namespace(installation.cluster, namespace)
@@ -105,6 +127,17 @@ def test_a_namespace_is_deleted_and_a_retained_volume_stays(installation: Instal
     other.until("the volume is released", lambda: kubectl.get("pv", volume)["status"]["phase"] == "Released")
 
 
+def test_an_operator_that_cannot_start_says_so(installation: Installation) -> None:
+    other = with_streams(installation, "stalled")
+    with without_operator(other):
+        other.kubectl("delete", "secret", "anabranch-internal-tls")
+    other.kubectl("wait", "--for=condition=Reconciled=False", "--timeout=60s", "datastream/kept", "shardpool/shared")
+    assert "Secret anabranch-internal-tls does not exist" in other.condition("kept", "Reconciled")["message"]
+    other.upgrade("gateway.replicas=1")
+    other.kubectl("wait", "--for=condition=Reconciled", "--timeout=120s", "datastream/kept", "shardpool/shared")
+    installation.cluster.kubectl("delete", "namespace", "stalled", "--wait=false")
+
+
 def test_a_rollback_across_a_larger_size_keeps_the_larger_volumes(installation: Installation) -> None:
     def sizes() -> tuple[str, str]:
         template = installation.get("statefulset", "shared-shards")["spec"]["volumeClaimTemplates"][0]
@@ -118,4 +151,6 @@ def test_a_rollback_across_a_larger_size_keeps_the_larger_volumes(installation: 
     assert done.returncode == 0, done.stderr
     installation.until("new volumes are as before", lambda: sizes() == (size, "11Gi"))
     installation.until_rolled_out("shared")
+    conditions = {it["type"]: it["message"] for it in installation.get("shardpool", "shared")["status"]["conditions"]}
+    assert "volumes never shrink" in conditions["Degraded"]
     assert uid(installation, "pod", "shared-shards-0") == pod

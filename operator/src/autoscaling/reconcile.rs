@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog::autoscaler::{
     ConsumerLags, Observation, PersistSchedule, ScalingAction, ScalingTarget, StreamAutoscaler,
     headroom, opened_at,
 };
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_crds::DataStream;
 use anabranch_crds::data_stream::AutoscalingStatus;
 use anabranch_domain::autoscale::{Policy, Sketches, WriteLimits};
@@ -29,17 +29,21 @@ use super::prometheus::Prometheus;
 use super::status_cache::{StatusCache, StreamReport};
 use super::{policy, status};
 use crate::events::{EventMessage, EventRecorder, Severity};
+use crate::failures::Failures;
 use crate::pools::FreeCapacity;
 use crate::streams::PlacementSpec;
 
 /// Histories are persisted in the status of the `DataStream`, so a short interval would load the Kubernetes API.
 const PERSIST_INTERVAL: Duration = Duration::from_mins(5);
+/// In the text of a failure.
+const WORK: &str = "starting a reshard of the autoscaler";
 
 /// Scales all streams of a namespace.
 pub struct Autoscaling {
     catalog: Arc<KubernetesCatalog>,
     clock: Arc<dyn Clock>,
     events: EventRecorder,
+    failures: Arc<Failures>,
     status_cache: Arc<StatusCache>,
     capacities: Arc<FreeCapacity>,
     lags: Arc<ConsumerLags>,
@@ -73,7 +77,7 @@ struct StreamState {
 impl Autoscaling {
     #[allow(clippy::too_many_arguments)] // Each argument has a type of its own.
     pub fn new(
-        events: EventRecorder,
+        (events, failures): (EventRecorder, Arc<Failures>),
         catalog: Arc<KubernetesCatalog>,
         clock: Arc<dyn Clock>,
         prometheus: Option<Prometheus>,
@@ -87,6 +91,7 @@ impl Autoscaling {
             catalog,
             clock,
             events,
+            failures,
             status_cache,
             capacities,
             lags,
@@ -103,7 +108,9 @@ impl Autoscaling {
         let rounds = async {
             loop {
                 ticks.tick().await;
+                let start = Instant::now();
                 self.scale_all().await;
+                self.failures.end_round(WORK, start);
             }
         };
         stop.run_until_cancelled(rounds).await;
@@ -243,7 +250,12 @@ impl Autoscaling {
                 info!(stream = name, reason, "resharding");
                 self.events.emit(&object.object_ref(&()), event(reason));
             }
-            Err(failure) => warn!(stream = name, %failure, reason, "reshard failed, retrying"),
+            Err(failure) => {
+                warn!(stream = name, %failure, reason, "reshard failed, retrying");
+                let error = with_causes(&failure);
+                self.failures
+                    .record(Some(label), WORK, &error, Instant::now());
+            }
         }
         free.account_shards = self.catalog.snapshot().shards_left();
     }

@@ -11,8 +11,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::certificates;
 use super::settings::Settings;
+use super::{certificates, start_failure};
 use crate::leader_election::{LEASE_NAME, LeaderElector};
 use crate::namespace::{Namespace, Process};
 
@@ -80,11 +80,15 @@ async fn manage(
                 "lost the lease: another operator holds it"
             ),
             Ok(StopReason::Requested) => info!(namespace = name, "released namespace"),
-            Err(failure) => warn!(
-                namespace = name,
-                failure = format!("{failure:#}"),
-                "reconcile of namespace failed, retrying"
-            ),
+            Err(failure) => {
+                let failure = format!("{failure:#}");
+                warn!(
+                    namespace = name,
+                    failure, "reconcile of namespace failed, retrying"
+                );
+                let reporting = start_failure::report(&process.client, &name, &failure);
+                shutdown.run_until_cancelled(reporting).await;
+            }
         }
         elector.release().await;
         let _ = shutdown

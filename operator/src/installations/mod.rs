@@ -15,6 +15,7 @@ mod observe;
 mod plan;
 mod reconcile;
 mod settings;
+pub(crate) mod start_failure;
 
 pub(crate) use certificates::from_secret as certificates_from_secret;
 pub(crate) use observe::CONFIG_MAP_NAME;

@@ -96,15 +96,17 @@ impl PipeController {
             let current = pipes.borrow_and_update().clone();
             self.count
                 .set(i64::try_from(current.len()).unwrap_or(i64::MAX));
+            let not_deleted = self.delete_old_functions(&current).await.err();
             for pipe in &current {
                 let error = self.reconcile_pipe(pipe).await.err();
-                let status_error = self.write_reconciled(pipe, error.as_ref()).await.err();
-                if let Some(error) = error.or(status_error) {
+                let not_deleted = not_deleted
+                    .as_ref()
+                    .filter(|_| pipe.spec.function().is_none());
+                let error = error.as_ref().or(not_deleted);
+                let status_error = self.write_reconciled(pipe, error).await.err();
+                if let Some(error) = error.or(status_error.as_ref()) {
                     warn!(pipe = pipe.name_any(), %error, "reconcile of pipe failed, retrying");
                 }
-            }
-            if let Err(error) = self.delete_old_functions(&current).await {
-                warn!(%error, "cannot delete the functions of changed pipes, retrying");
             }
             let _ = timeout(RECONCILE_INTERVAL, pipes.changed()).await;
         }

@@ -1,5 +1,6 @@
 //! Annotates and deletes the claims of a pool. [`super::replacement`] decides which.
 
+use anabranch_catalog_kube::with_causes;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
 use anabranch_domain::PodName;
@@ -17,6 +18,9 @@ use super::replacement::{claim_of, claims_to_mark, class_of, desired_class};
 use crate::disks::DiskReport;
 use crate::events::{EventMessage, Severity};
 
+/// In the text of a failure.
+pub(super) const LISTING_STREAMS: &str = "listing the streams on a claim";
+
 impl PoolController {
     /// Lists on each claim the streams that its volume has logs of. The list outlasts the pod and the pool.
     pub(super) async fn list_streams(&self, observed: &ObservedPool, report: &DiskReport) {
@@ -31,6 +35,8 @@ impl PoolController {
                 && let Err(failure) = self.patch_claim(&claim.name_any(), patch).await
             {
                 warn!(claim = claim.name_any(), %failure, "streams not listed on claim, retrying");
+                let (pool, error) = (observed.pool.name_any(), with_causes(&failure));
+                self.failures.record_pool(&pool, LISTING_STREAMS, &error);
             }
         }
     }

@@ -48,14 +48,15 @@ impl ObservedPool {
     }
 }
 
-/// Reads all pools of the namespace. `load` returns the bytes per second written to a shard.
+/// Reads all pools of the namespace. `load` returns the bytes per second written to a shard. `skip` gets the name and the error
+/// of each pool that this release cannot read.
 pub(super) async fn observe(
     pools: &kube::Api<DeserializeGuard<ShardPool>>,
     (sets, pods): (&kube::Api<StatefulSet>, &kube::Api<Pod>),
     claims: &kube::Api<PersistentVolumeClaim>,
     catalog: &KubernetesCatalog,
     placements: &BTreeMap<String, PlacementSpec>,
-    load: impl Fn(ShardUid) -> u64,
+    (load, skip): (impl Fn(ShardUid) -> u64, impl Fn(&str, &str)),
 ) -> Result<Vec<ObservedPool>, kube::Error> {
     let all = pools.list(&ListParams::default()).await?;
     let selector = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
@@ -85,6 +86,7 @@ pub(super) async fn observe(
             Ok(pool) => pool,
             Err(unreadable) => {
                 warn!(pool = name, %unreadable, "pool skipped: this release cannot read it");
+                skip(&name, &unreadable.error);
                 return None;
             }
         };

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
-use anabranch_crds::condition::Condition;
+use anabranch_crds::condition::{
+    Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find,
+};
 use anabranch_crds::{ShardPool, Time, labels};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{PodName, ShardUid};
@@ -21,6 +23,7 @@ use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use super::candidates::{ObservedPods, PodHealthTracker, foreign_candidates};
+use super::claim_writes::LISTING_STREAMS;
 use super::free_capacity::FreeCapacity;
 use super::metrics::PoolMetrics;
 use super::observe::{ObservedPool, observe};
@@ -33,13 +36,17 @@ use super::{apply, status, volumes};
 use crate::apply_cache::ApplyCache;
 use crate::disks::{DiskMonitor, DiskReport};
 use crate::events::{EventRecorder, condition_events};
-use crate::failures::Failures;
+use crate::failures::{Failures, overrule};
 use crate::health::HealthMonitor;
+use crate::recovery::without_used_children;
 use crate::resources::{ShardPodSettings, network_policy, service, set_name, stateful_set};
 use crate::rollouts::{RolloutTracker, stop_rolling_update};
 use crate::streams::PlacementSpec;
 
 const FIELD_MANAGER: &str = "anabranch-operator-pools";
+/// In the text of a failure.
+const READING: &str = "reading the ShardPool";
+const WRITING_STATUS: &str = "writing the status";
 
 /// Disks from an older report count as unknown.
 const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
@@ -229,18 +236,32 @@ pub async fn reconcile(
     let (guarded, claims) = (pools.api(), pools.api());
     let pods = (&pools.api(), &pools.api());
     let load = |shard| pools.disks.write_rate(shard);
-    let work = "listing the pools";
-    let mut observed =
-        match observe(&guarded, pods, &claims, &pools.catalog, placements, load).await {
-            Ok(observed) => observed,
-            Err(failure) => {
-                warn!(%failure, "list of pools failed, retrying");
-                pools
-                    .failures
-                    .record(None, work, &with_causes(&failure), Instant::now());
-                return None;
-            }
-        };
+    let (start, work) = (Instant::now(), "listing the pools");
+    let skip = |pool: &str, error: &str| {
+        for (stream, _) in placements.iter().filter(|(_, it)| it.pool == pool) {
+            let failures = &pools.failures;
+            failures.record(Some(stream), READING, &error, Instant::now());
+        }
+    };
+    let mut observed = match observe(
+        &guarded,
+        pods,
+        &claims,
+        &pools.catalog,
+        placements,
+        (load, skip),
+    )
+    .await
+    {
+        Ok(observed) => observed,
+        Err(failure) => {
+            warn!(%failure, "list of pools failed, retrying");
+            pools
+                .failures
+                .record(None, work, &with_causes(&failure), Instant::now());
+            return None;
+        }
+    };
     pools.failures.end(None, work);
     let (mut all_conditions, mut free_capacity) = (Conditions::new(), BTreeMap::new());
     observed.retain(|it| it.pool.metadata.deletion_timestamp.is_none());
@@ -264,11 +285,20 @@ pub async fn reconcile(
             Ok(conditions) => conditions,
             Err(failure) => {
                 warn!(pool = name, %failure, "status of pool not written, retrying");
-                let previous = observed.pool.status;
-                previous.map(|status| status.conditions).unwrap_or_default()
+                let error = with_causes(failure.as_ref());
+                pools.failures.record_pool(&name, WRITING_STATUS, &error);
+                let previous = observed.pool.status.as_ref();
+                let mut conditions = previous.map(|it| it.conditions.clone()).unwrap_or_default();
+                if let Ok(now) = Time::from_millis(SystemClock.now().as_millis()) {
+                    add_failure(pools, &observed.pool, &mut conditions, now);
+                }
+                conditions
             }
         };
         all_conditions.insert(name, conditions);
+    }
+    for work in [READING, LISTING_STREAMS, WRITING_STATUS] {
+        pools.failures.end_round(work, start);
     }
     pools.free_capacity.set(free_capacity);
     pools
@@ -357,7 +387,8 @@ async fn apply_pool(
         let applied = apply_set(pools, observed, &desired).await;
         set = Some(applied.context("apply the StatefulSet")?);
     }
-    let assigned = assign_pods(pools, snapshot, &plan.placements).await;
+    let placements = without_used_children(&*pools.remote, snapshot, &plan.placements).await;
+    let assigned = assign_pods(pools, snapshot, &placements).await;
     assigned.context("assign shards to pods")?;
     let removed = pools.remove_volumes(observed, plan).await;
     removed.context("delete the emptied volumes")?;
@@ -390,7 +421,8 @@ async fn write_status(
     let pool = &observed.pool;
     let now = Time::from_millis(SystemClock.now().as_millis())?;
     let health = pools.health.latest();
-    let status = status::status(observed, plan, outcome, health.as_deref(), now);
+    let mut status = status::status(observed, plan, outcome, health.as_deref(), now);
+    add_failure(pools, pool, &mut status.conditions, now);
     let previous = pool.status.as_ref();
     let previous = previous.map_or(&[][..], |status| &status.conditions);
     apply::write_status(&pools.api(), pool, &status).await?;
@@ -398,6 +430,25 @@ async fn write_status(
         pools.events.emit(&pool.object_ref(&()), message);
     }
     Ok(status.conditions)
+}
+
+/// Shows a lasting failure of the work beside the reconcile, unless that has a problem itself.
+fn add_failure(
+    pools: &PoolController,
+    pool: &ShardPool,
+    conditions: &mut Vec<Condition>,
+    now: Time,
+) {
+    let kind = ConditionType::Reconciled;
+    let failure = pools
+        .failures
+        .lasting_of_pool(&pool.name_any(), Instant::now());
+    let has_problem = find(conditions, kind).is_some_and(|it| it.status == ConditionStatus::False);
+    if let Some(text) = failure.filter(|_| !has_problem) {
+        let update = ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, text);
+        let stored = pool.status.as_ref().map_or(&[][..], |it| &it.conditions);
+        overrule(conditions, stored, update, pool.metadata.generation, now);
+    }
 }
 
 /// Expands the pool's volumes to the requested size, if the API server accepts it, and gives new volumes the requested class.

@@ -1,8 +1,8 @@
 //! Rebuilds the shards of a stream from its logs and from the `Shard` objects that are left. Pure.
 //!
 //! The logs decide which shards exist and which are closed. Objects and catalog entries add the exact times. Without
-//! them, a time is the earliest one that the logs allow. **Invariant:** such a time gets into the sequence numbers of records
-//! only if the user has accepted that.
+//! them, a time is an estimate. **Invariant:** an estimate gets into the sequence numbers of records only if the user has
+//! accepted that.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
@@ -48,7 +48,7 @@ pub(super) enum Gap {
     Minority(ShardId),
     MissingChildren(ShardId),
     MissingHashKeys,
-    /// The first of so many child shards with records whose creation time is not known.
+    /// The first of so many child shards that may have records, and whose creation time is not known.
     UnknownTime(ShardId, usize),
 }
 
@@ -61,7 +61,7 @@ impl fmt::Display for Gap {
             Self::MissingHashKeys => f.write_str("the open shards do not cover all hash keys"),
             Self::UnknownTime(id, count) => write!(
                 f,
-                "an earlier release did not store the creation time of {count} child shards, from {id} on, which is part of \
+                "the pods did not store the creation time of {count} child shards, from {id} on, which is part of \
                  their sequence numbers"
             ),
         }
@@ -78,8 +78,12 @@ struct Member<'a> {
     has_majority: bool,
     is_child: bool,
     is_opened: bool,
-    /// Whether a source has the creation time from after the shard opened.
+    /// Whether the logs show that it never had a record.
+    is_empty: bool,
+    /// Whether the creation time is from a source that was written after the shard opened.
     is_created_final: bool,
+    /// Whether the time is from an attempt to open the shard. An interrupted attempt is repeated with another time.
+    is_created_likely: bool,
 }
 
 type Members<'a> = BTreeMap<ShardId, Member<'a>>;
@@ -127,12 +131,8 @@ pub(super) fn rebuild(sources: Sources<'_>) -> Result<Lineage, Gap> {
     check_coverage(&members)?;
     let estimated = estimated.into_iter().filter(|id| members.contains_key(id));
     let estimated: Vec<_> = estimated.collect();
-    let has_records = |id: &&ShardId| {
-        members[*id]
-            .log
-            .is_some_and(|it| it.summary.next_ordinal > 0)
-    };
-    let renumbered: Vec<_> = estimated.iter().filter(has_records).collect();
+    let renumbered = estimated.iter().filter(|id| !members[*id].is_empty);
+    let renumbered: Vec<_> = renumbered.collect();
     if let Some(first) = renumbered.first().filter(|_| !sources.accepts_estimates) {
         return Err(Gap::UnknownTime(**first, renumbered.len()));
     }
@@ -199,11 +199,12 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
         Some(object) => object.clone(),
         None => shard_of(log?, entry),
     };
-    if !shard.status.is_closed() {
-        let times = logs.iter().map(|log| log.created);
-        let times = times.chain(entry.map(|entry| entry.created));
-        shard.created = times.fold(shard.created, Timestamp::max);
-    }
+    // Replicas are added only to shards that have opened.
+    let joined = logs.iter().filter(|log| log.has_joined);
+    let closed = shard.status.is_closed().then_some(shard.created);
+    let recorded = closed.or(entry.map(|entry| entry.created));
+    let recorded = recorded.or(joined.map(|log| log.created).max());
+    shard.created = recorded.unwrap_or(shard.created);
     shard.opened_at = shard.opened_at.or(entry.map(|entry| entry.opened_at));
     let with_voters = logs.iter().filter(|log| !log.voters.is_empty());
     let newest = with_voters.max_by_key(|log| log.last_entry);
@@ -229,12 +230,14 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
     }
     let is_child = shard.parent.is_some() || logs.iter().any(|log| log.is_child);
     let is_active = log.is_some_and(|it| it.summary.phase != ShardPhase::AwaitingActivation);
+    // A damaged log has no last entry.
+    let is_empty = |log: &&StoredLog| log.summary.next_ordinal == 0 && log.last_entry != (0, 0);
     Some(Member {
         has_object: object.is_some(),
-        is_created_final: !is_child
-            || shard.opened_at.is_some()
-            || shard.status.is_closed()
-            || logs.iter().any(|log| log.created < shard.created),
+        is_empty: has_majority && logs.iter().all(is_empty),
+        is_created_final: !is_child || recorded.is_some(),
+        is_created_likely: shard.opened_at.is_some()
+            || logs.iter().any(|log| log.created != shard.created),
         is_opened: !is_child || is_active || shard.opened_at.is_some(),
         log,
         has_majority,
@@ -297,37 +300,72 @@ fn link_parents(members: &mut Members<'_>) {
 fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> Vec<ShardId> {
     // The catalog opens siblings together, after the last of them is activated, and gives them one time.
     let operation = |it: &Shard| it.parent.unwrap_or(it.id);
-    let (mut activations, mut known) = (BTreeMap::new(), BTreeMap::new());
+    let (mut activations, mut known, mut likely) =
+        (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut unknown = Vec::new();
     for member in members.values().filter(|it| it.is_child) {
-        let last = activations.entry(operation(&member.shard)).or_insert(None);
+        let (shard, siblings) = (&member.shard, member.shard.parent.ok_or(member.shard.id));
+        let last = activations.entry(operation(shard)).or_insert(None);
         *last = member.log.and_then(|log| log.activated_at).max(*last);
-        let recorded = member.is_created_final.then_some(member.shard.created);
-        if let Some(time) = recorded.or_else(|| given_time(member, numbers)) {
-            known.insert(member.shard.parent.ok_or(member.shard.id), time);
+        if member.is_created_final || is_open_by_status(members, member) {
+            known.insert(siblings, shard.created);
+            continue;
+        }
+        unknown.extend(member.is_opened.then_some(shard.id));
+        if let Some(time) = given_time(member, numbers) {
+            known.entry(siblings).or_insert(time);
+        }
+        if member.is_created_likely {
+            likely.entry(siblings).or_insert(shard.created);
         }
     }
-    let is_unknown = |it: &&Member<'_>| it.is_opened && !it.is_created_final;
-    let unknown = members.values().filter(is_unknown).map(|it| it.shard.id);
     let mut estimated = Vec::new();
-    for id in unknown.collect::<Vec<_>>() {
-        let Member {
-            shard, has_object, ..
-        } = &members[&id];
+    for id in unknown {
+        let shard = &members[&id].shard;
         let parents = shard.parents().filter_map(|id| members.get(&id));
         let ends = parents.flat_map(|it| it.log_end().into_iter().chain([it.shard.created]));
         let end = ends.chain(activations[&operation(shard)]).max();
         let after = end.map(|end| Timestamp::from_secs(end.as_secs() + 1));
-        let estimate = after.map_or(shard.created, |after| after.max(shard.created));
-        let exact = known.get(&shard.parent.ok_or(id)).copied();
-        // Only an object from the middle of its split has an earlier time than the logs allow.
-        if exact.is_none() && (!has_object || estimate != shard.created) {
-            estimated.push(id);
-        }
+        let earliest = after.map_or(shard.created, |after| after.max(shard.created));
+        let siblings = shard.parent.ok_or(id);
+        let exact = known.get(&siblings);
+        estimated.extend(exact.is_none().then_some(id));
         if let Some(child) = members.get_mut(&id) {
-            child.shard.created = exact.unwrap_or(estimate);
+            child.shard.created = *exact.or(likely.get(&siblings)).unwrap_or(&earliest);
         }
     }
     estimated
+}
+
+/// The catalog closes the parents last. Until then, the time in a child's object can change, whatever its status says.
+fn is_open_by_status(members: &Members<'_>, child: &Member<'_>) -> bool {
+    let mut parents = child.shard.parents().filter_map(|id| members.get(&id));
+    let has_expired = |it: &Member<'_>| !it.has_object && !it.has_majority;
+    child.shard.opened_at.is_some() && parents.all(|it| it.is_closed() || has_expired(it))
+}
+
+/// The children that the objects show as part of a running split or merge, although the logs are further.
+pub(super) fn outdated_children(objects: &[Shard], logs: &[&StoredLog]) -> Vec<ShardId> {
+    let by_id: BTreeMap<_, _> = objects.iter().map(|it| (it.id, it)).collect();
+    let uids = |is_chosen: fn(&StoredLog) -> bool| -> HashSet<_> {
+        let chosen = logs.iter().filter(|log| is_chosen(log));
+        chosen.map(|log| log.uid).collect()
+    };
+    let (found, closed) = (
+        uids(|_| true),
+        uids(|it| it.summary.phase == ShardPhase::Closed),
+    );
+    let used = uids(|it| it.entry.is_some() || it.summary.next_ordinal > 0);
+    let is_outdated = |child: &&Shard| {
+        let parents = || child.parents().filter_map(|id| by_id.get(&id));
+        // A parent is closed only when its children have pods and logs.
+        let has_lost_pods = child.replicas.is_empty()
+            && found.contains(&child.uid)
+            && parents().any(|it| closed.contains(&it.uid));
+        parents().any(|it| !it.status.is_closed())
+            && (used.contains(&child.uid) || closed.contains(&child.uid) || has_lost_pods)
+    };
+    objects.iter().filter(is_outdated).map(|it| it.id).collect()
 }
 
 /// The creation time in a number of this shard. A number of another stream usually has one that the log rules out.

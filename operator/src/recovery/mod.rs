@@ -12,14 +12,19 @@ mod forced;
 mod incarnations;
 mod lineage;
 mod majority;
+mod needs;
 mod observe;
 mod orphans;
 mod rebuild;
 mod reconcile;
 mod unread;
+mod used_children;
 
+#[cfg(test)]
+mod reconcile_test;
 #[cfg(test)]
 mod recovery_test;
 
 pub use rebuild::Start;
 pub use reconcile::RecoveryController;
+pub use used_children::without_used_children;

@@ -1,9 +1,10 @@
 //! Reads volumes, and their claims.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
-use anabranch_crds::ShardPool;
 use anabranch_crds::shard_pool::set_name;
+use anabranch_crds::{DataStream, ShardPool};
 use anabranch_domain::{PodName, ShardUid, StreamName};
 use anabranch_shard_api::{Disk, StoredLog, StoredLogs};
 use futures_util::future::join_all;
@@ -12,12 +13,17 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use kube::core::DeserializeGuard;
-use tracing::debug;
 
 use super::reconcile::RecoveryController;
 use super::unread::Inventory;
 use crate::disks::DiskReport;
-use crate::pools::{has_volume, pod_of_claim};
+
+#[derive(Debug)]
+pub(super) struct Listing {
+    inventory: Arc<Inventory>,
+    /// The UIDs of the `DataStream` objects from before the list.
+    streams: HashSet<String>,
+}
 
 /// Volumes whose pods have answered.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +31,8 @@ pub(super) struct Volumes {
     pub(super) by_pod: BTreeMap<PodName, StoredLogs>,
     /// Shards that any of the volumes knows to be deleted.
     pub(super) deleted: HashSet<ShardUid>,
+    /// The errors of the pods that were asked in vain.
+    pub(super) errors: BTreeMap<PodName, String>,
 }
 
 impl Volumes {
@@ -33,7 +41,14 @@ impl Volumes {
         Self {
             deleted: deleted.copied().collect(),
             by_pod,
+            errors: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn extend(&mut self, other: Self) {
+        self.by_pod.extend(other.by_pod);
+        self.deleted.extend(other.deleted);
+        self.errors.extend(other.errors);
     }
 
     pub(super) fn logs(&self) -> impl Iterator<Item = &StoredLog> {
@@ -70,12 +85,18 @@ pub(super) fn disks_of<'a>(report: &'a DiskReport, pool: &str) -> BTreeMap<&'a P
 
 impl RecoveryController {
     pub(super) async fn read_volumes(&self, pods: Vec<PodName>) -> Volumes {
-        let requests = pods.into_iter().map(|pod| async move {
-            let logs = self.remote.stored_logs(&pod).await;
-            let logs = logs.inspect_err(|failure| debug!(%failure, "logs not listed"));
-            Some((pod, logs.ok()?))
-        });
-        Volumes::new(join_all(requests).await.into_iter().flatten().collect())
+        let answers = join_all(pods.iter().map(|pod| self.remote.stored_logs(pod))).await;
+        let (mut by_pod, mut errors) = (BTreeMap::new(), BTreeMap::new());
+        for (pod, answer) in pods.into_iter().zip(answers) {
+            match answer {
+                Ok(logs) => drop(by_pod.insert(pod, logs)),
+                Err(failure) => drop(errors.insert(pod, failure.to_string())),
+            }
+        }
+        Volumes {
+            errors,
+            ..Volumes::new(by_pod)
+        }
     }
 
     async fn pools(&self) -> kube::Result<Vec<ShardPool>> {
@@ -87,32 +108,27 @@ impl RecoveryController {
             .collect())
     }
 
-    pub(super) async fn inventory(&self) -> kube::Result<Inventory> {
+    /// Lists the objects once for each reconcile. A stream that is newer than the list may have claims that it lacks, so
+    /// they are then listed again.
+    pub(super) async fn inventory(&self) -> kube::Result<Arc<Inventory>> {
+        let mut listing = self.listing.lock().await;
+        let streams = self.catalog.data_streams();
+        let streams: HashSet<_> = streams.iter().filter_map(DataStream::uid).collect();
+        if let Some(known) = listing.as_ref().filter(|it| streams.is_subset(&it.streams)) {
+            return Ok(Arc::clone(&known.inventory));
+        }
         let all = ListParams::default();
         let claims = self.api::<PersistentVolumeClaim>().list(&all).await?.items;
         let sets = self.api::<StatefulSet>().list(&all).await?.into_iter();
         let sets =
             sets.filter_map(|set| Some((set.name_any(), set.spec.replicas?.try_into().ok()?)));
-        Ok(Inventory {
+        let inventory = Arc::new(Inventory {
             claims,
             sets: sets.collect(),
             pools: self.pools().await?,
-        })
-    }
-
-    /// The pods of `pool` that have a volume. The pool removes a pod only when its volume is empty.
-    pub(super) async fn pods_with_volumes(&self, pool: &str) -> kube::Result<BTreeSet<PodName>> {
-        let name = set_name(pool);
-        let claims = self.api::<PersistentVolumeClaim>();
-        let claims = claims.list(&ListParams::default()).await?;
-        let claims = claims.iter().filter(|claim| has_volume(claim));
-        let mut pods: BTreeSet<_> = claims.filter_map(|it| pod_of_claim(it, &name)).collect();
-        if !pods.is_empty() {
-            let set = self.api::<StatefulSet>().get_opt(&name).await?;
-            if let Some(replicas) = set.and_then(|set| set.spec.replicas) {
-                pods.retain(|pod| i64::from(pod.ordinal()) < i64::from(replicas));
-            }
-        }
-        Ok(pods)
+        });
+        self.findings().never_read = Some(inventory.never_read(|_| false));
+        let listing = listing.insert(Listing { inventory, streams });
+        Ok(Arc::clone(&listing.inventory))
     }
 }

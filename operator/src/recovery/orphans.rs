@@ -64,27 +64,32 @@ pub(super) fn listing(
     all
 }
 
+/// Whether the status shows all shards of `found`. The annotation can be older than they are: it waits for silent pods, and
+/// backups have it. The stream can have lost its `DataStream` meanwhile, so that all its logs are orphaned now. Pure.
+pub(super) fn is_shown(found: &Incarnation<'_>, listed: &[OrphanedLogs]) -> bool {
+    let shards: HashSet<_> = found.logs.iter().map(|log| log.uid).collect();
+    match listed.iter().find(|it| it.id == found.uid.to_string()) {
+        Some(entry) => shards.len() <= entry.shards as usize,
+        None => listed.len() >= LISTED_MAX,
+    }
+}
+
 impl RecoveryController {
-    /// `answered` are the pods whose logs `orphans` includes.
+    /// `silent` are the pods with a volume whose logs `orphans` lacks.
     pub(super) async fn list_orphans(
         &self,
         pool: &ShardPool,
         orphans: &[(&StreamName, Incarnation<'_>)],
-        answered: &[PodName],
+        silent: &BTreeSet<PodName>,
     ) -> anyhow::Result<()> {
         let previous = pool
             .status
             .as_ref()
             .and_then(|it| it.orphaned_logs.as_ref());
-        if previous.is_some_and(Vec::is_empty) && orphans.is_empty() {
+        if previous.is_none() && !silent.is_empty() {
             return Ok(());
         }
-        let mut silent = self.pods_with_volumes(&pool.name_any()).await?;
-        silent.retain(|pod| !answered.contains(pod));
-        if previous.is_none() && (answered.is_empty() || !silent.is_empty()) {
-            return Ok(());
-        }
-        let current = listing(orphans, previous.map_or(&[][..], Vec::as_slice), &silent);
+        let current = listing(orphans, previous.map_or(&[][..], Vec::as_slice), silent);
         if previous != Some(&current) {
             let patch = Patch::Merge(json!({ "status": { "orphanedLogs": current } }));
             let (pools, params) = (self.api::<ShardPool>(), PatchParams::default());
@@ -101,9 +106,19 @@ impl RecoveryController {
         pool: &ShardPool,
         id: &str,
         orphans: &[(&StreamName, Incarnation<'_>)],
-        answered: &[PodName],
+        silent: &BTreeSet<PodName>,
     ) -> anyhow::Result<()> {
+        let status = pool.status.as_ref();
+        let listed = status.and_then(|it| it.orphaned_logs.as_deref());
+        let listed = listed.unwrap_or_default();
         let named = orphans.iter().find(|(_, it)| it.uid.to_string() == id);
+        if named.is_some_and(|(_, found)| !is_shown(found, listed)) {
+            let text = format!(
+                "nothing deleted: {id} has logs that status.orphanedLogs did not show. Read it again, and repeat the command"
+            );
+            self.report(pool, "LogsNotFound", text);
+            return Ok(self.remove_annotation(pool, labels::DELETE_LOGS).await?);
+        }
         if let Some((stream, found)) = named {
             for log in &found.logs {
                 self.remote.delete_log(log).await?;
@@ -115,11 +130,8 @@ impl RecoveryController {
             );
             self.report(pool, "LogsDeleted", text);
         }
-        let listed = pool
-            .status
-            .iter()
-            .flat_map(|it| it.orphaned_logs.iter().flatten());
         let pods: Vec<_> = listed
+            .iter()
             .filter(|it| it.id == id)
             .flat_map(|it| &it.pods)
             .collect();
@@ -127,9 +139,10 @@ impl RecoveryController {
             let text = format!("nothing deleted: {id} is no id of status.orphanedLogs");
             self.report(pool, "LogsNotFound", text);
         }
-        let mut silent = self.pods_with_volumes(&pool.name_any()).await?;
-        silent.retain(|pod| !answered.contains(pod) && pods.iter().any(|it| *it == pod.as_str()));
-        if silent.is_empty() {
+        if !silent
+            .iter()
+            .any(|pod| pods.iter().any(|it| *it == pod.as_str()))
+        {
             self.remove_annotation(pool, labels::DELETE_LOGS).await?;
         }
         Ok(())

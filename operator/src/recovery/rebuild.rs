@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use anabranch_catalog_kube::ShardObjects;
+use anabranch_crds::condition::record;
 use anabranch_crds::shard_pool::set_name;
-use anabranch_crds::{DataStream, DesiredStream, ShardPool, labels};
+use anabranch_crds::{DataStream, DesiredStream, ShardPool, Time, labels};
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::retention::trim_horizon;
 use anabranch_domain::sequence_number::ClientSequenceNumber;
@@ -18,10 +19,11 @@ use tokio::sync::OnceCell;
 
 use super::forced::{force_command, is_forced};
 use super::incarnations::{Incarnation, incarnations};
-use super::lineage::{Gap, Lineage, Sources, rebuild};
+use super::lineage::{Gap, Lineage, Sources, outdated_children, rebuild};
+use super::needs::unknown_need;
 use super::observe::Volumes;
 use super::reconcile::RecoveryController;
-use super::unread::{Inventory, NewStream};
+use super::unread::{Inventory, NewStream, never_read_text};
 use crate::disks::DiskReport;
 use crate::pools::has_volume;
 
@@ -41,7 +43,7 @@ pub enum Start {
 /// The volumes of the namespace, read once for all new streams.
 #[derive(Debug)]
 pub(super) struct Survey {
-    inventory: Inventory,
+    inventory: Arc<Inventory>,
     report: Option<Arc<DiskReport>>,
     /// The logs, once a disk has the name of a new stream.
     volumes: OnceCell<Volumes>,
@@ -99,16 +101,29 @@ impl RecoveryController {
         let found = (&stream, &objects, volumes);
         let start = self.start_from(object, found, &unread.silent, &survey.inventory);
         let start = start.await?;
-        let is_empty = objects.shards.is_empty() && volumes.logs_of(&stream).next().is_none();
-        if is_empty && start == Start::Ready(None) && !unread.unknown.is_empty() {
-            let (count, first) = (unread.unknown.len(), &unread.unknown[0]);
-            let text = format!(
-                "the stream starts empty. {count} claims without a ShardPool were never read, such as {first}. If they have its \
-                 records, create their pool"
-            );
-            self.report(object, "VolumesNotRead", text);
+        let never_read = survey.inventory.never_read(|pod| disks.contains_key(pod));
+        if let Some(text) = never_read_text(&never_read)
+            && start == Start::Ready(None)
+            && self.catalog.retained_shards(&name)?.is_empty()
+            && !self.warn_of_empty_start(object, text).await?
+        {
+            return Ok(Start::Waiting("the DataStream is changing".to_owned()));
         }
         Ok(start)
+    }
+
+    /// Writes the condition before the stream starts, so that no restart loses it. Returns false if the object has changed.
+    async fn warn_of_empty_start(&self, object: &DataStream, text: String) -> anyhow::Result<bool> {
+        let status = object.status.as_ref();
+        let mut conditions = status.map(|it| it.conditions.clone()).unwrap_or_default();
+        let (update, generation) = (unknown_need(text.clone()), object.metadata.generation);
+        let now = Time::from_millis(SystemClock.now().as_millis())?;
+        record(&mut conditions, update, generation, now);
+        let is_written = self.catalog.write_conditions(object, &conditions).await?;
+        if is_written {
+            self.report(object, "VolumesNotRead", text);
+        }
+        Ok(is_written)
     }
 
     /// `silent` are the pods that may have more records.
@@ -135,10 +150,15 @@ impl RecoveryController {
         if let Some(pod) = volumes.older_pod() {
             let known: HashSet<_> = objects.shards.iter().map(|shard| shard.uid).collect();
             let is_known = volumes.logs_of(stream).all(|log| known.contains(&log.uid));
+            // Only the logs tell whether a split or merge is still running.
+            let open = objects.shards.iter().filter(|it| !it.status.is_closed());
+            let open: HashSet<_> = open.map(|it| it.id).collect();
+            let mut parents = objects.shards.iter().flat_map(Shard::parents);
+            let is_complete = !parents.any(|id| open.contains(&id));
             let text = format!(
                 "the volumes have records of this stream: waiting until {pod} runs this release"
             );
-            return Ok(if is_known {
+            return Ok(if is_known && is_complete {
                 Start::Ready(None)
             } else {
                 Start::Waiting(text)
@@ -193,7 +213,10 @@ impl RecoveryController {
             return Ok(None);
         };
         let known: HashSet<_> = objects.shards.iter().map(|shard| shard.uid).collect();
-        if !is_broken && found.logs.iter().all(|log| known.contains(&log.uid)) {
+        let outdated = |shards: &[Shard]| outdated_children(shards, &found.logs).len();
+        let outdated_before = outdated(&objects.shards);
+        let is_known = found.logs.iter().all(|log| known.contains(&log.uid));
+        if !is_broken && is_known && outdated_before == 0 {
             return Ok(None);
         }
         let retention = DesiredStream::of(object)?.retention_hours;
@@ -206,7 +229,9 @@ impl RecoveryController {
                 )));
             }
         };
-        let is_needed = is_broken || lineage.shards.iter().any(|it| !known.contains(&it.uid));
+        let is_needed = is_broken
+            || outdated(&lineage.shards) < outdated_before
+            || lineage.shards.iter().any(|it| !known.contains(&it.uid));
         if is_needed
             && self
                 .write(object, &objects, (stream, uid), &lineage)
@@ -328,7 +353,7 @@ fn advice(gap: Gap, object: &DataStream) -> String {
             force_command(object)
         ),
         Gap::UnknownTime(id, _) => format!(
-            "{gap}. Restore the Shard objects, or add a sequence number of {id}, such as a checkpoint, to the list in the \
+            "{gap}. Restore the Shard objects with a later status, or add a sequence number of {id}, such as a checkpoint, to the list in the \
              annotation {}. With the word {} in that list, records may get other numbers",
             labels::SEQUENCE_NUMBERS,
             labels::ESTIMATE

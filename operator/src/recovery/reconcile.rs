@@ -7,13 +7,14 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use anabranch_catalog_kube::KubernetesCatalog;
-use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, holds, record};
+use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
+use anabranch_crds::condition::{Condition, Reason};
 use anabranch_crds::data_stream::StreamPhase;
+use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{DataStream, DesiredStream, ShardPool, Time, labels};
-use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
+use anabranch_domain::catalog::{ShardStatus, Stream};
 use anabranch_domain::{PodName, ShardUid, StreamName, StreamUid};
-use anabranch_shard_api::{Disk, RemoteShards};
+use anabranch_shard_api::RemoteShards;
 use kube::api::{Patch, PatchParams};
 use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
@@ -24,15 +25,21 @@ use tracing::warn;
 use super::forced::{force_command, is_forced};
 use super::incarnations::Incarnation;
 use super::majority::{describe, lost_majorities};
-use super::observe::{Volumes, disks_of};
+use super::needs::{Findings, Need, closed_logs, may_need_recovery};
+use super::observe::{Listing, Volumes, disks_of};
 use super::orphans::orphans;
 use super::rebuild::{Survey, delete_command};
-use super::unread::late_claim;
+use super::unread::{Inventory, late_claim};
 use crate::disks::{DiskMonitor, DiskReport};
 use crate::events::{EventMessage, EventRecorder, Severity};
+use crate::failures::Failures;
+use crate::pools::lists_stream;
 
 /// The loop runs after each change of the catalog. A round visits all shards.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_secs(2);
+/// In the text of a failure.
+const LISTING: &str = "listing the claims and pools for a recovery";
+const ORPHANS: &str = "listing or deleting orphaned logs";
 
 pub struct RecoveryController {
     client: kube::Client,
@@ -41,17 +48,12 @@ pub struct RecoveryController {
     pub(super) remote: Arc<RemoteShards>,
     pub(super) disks: Arc<DiskMonitor>,
     events: EventRecorder,
+    failures: Arc<Failures>,
+    /// Valid for one reconcile.
+    pub(super) listing: tokio::sync::Mutex<Option<Listing>>,
     /// Valid for the `DataStream` objects of one reconcile.
     pub(super) survey: tokio::sync::Mutex<Option<Arc<Survey>>>,
     findings: Mutex<Findings>,
-}
-
-/// The result of the last round.
-#[derive(Default)]
-struct Findings {
-    at: Option<Instant>,
-    /// The condition `RecoveryNeeded`, by `DataStream` object.
-    needs: BTreeMap<String, (Reason, String)>,
 }
 
 /// A `DataStream` whose creation is complete.
@@ -59,6 +61,7 @@ struct Running {
     object: DataStream,
     name: StreamName,
     uid: StreamUid,
+    stream: Option<Arc<Stream>>,
     /// Whether its objects contradict each other, as after a restore that has dropped some or their status.
     is_broken: bool,
 }
@@ -70,6 +73,7 @@ impl RecoveryController {
         remote: Arc<RemoteShards>,
         disks: Arc<DiskMonitor>,
         events: EventRecorder,
+        failures: Arc<Failures>,
     ) -> Self {
         Self {
             client,
@@ -78,6 +82,8 @@ impl RecoveryController {
             remote,
             disks,
             events,
+            failures,
+            listing: tokio::sync::Mutex::default(),
             survey: tokio::sync::Mutex::default(),
             findings: Mutex::default(),
         }
@@ -86,29 +92,38 @@ impl RecoveryController {
     /// Called before each reconcile of the streams.
     pub async fn reconcile(&self) {
         *self.survey.lock().await = None;
+        *self.listing.lock().await = None;
         let last = self.findings().at;
         let is_due = last.is_none_or(|at| at.elapsed() >= ROUND_INTERVAL_MIN);
         let Some(report) = self.disks.latest().filter(|_| is_due) else {
             return;
         };
-        let inventory = match self.inventory().await {
-            Ok(inventory) => inventory,
-            Err(failure) => return warn!(%failure, "list of pools and claims failed, retrying"),
-        };
+        match self.inventory().await {
+            Ok(inventory) => {
+                self.failures.end(None, LISTING);
+                self.round(&inventory, &report).await;
+            }
+            Err(failure) => {
+                warn!(%failure, "list of pools and claims failed, retrying");
+                let error = with_causes(&failure);
+                self.failures.record(None, LISTING, &error, Instant::now());
+            }
+        }
+    }
+
+    async fn round(&self, inventory: &Inventory, report: &DiskReport) {
         let (pools, restored) = (&inventory.pools, inventory.restored_without_pool());
         let streams = self.catalog.data_streams().into_iter();
         let streams: Vec<_> = streams.filter_map(|it| self.running(it)).collect();
-        let (volumes, affected) = self.read_affected(pools, &streams, &report).await;
+        let (volumes, affected) = self.read_affected(pools, &streams, report).await;
         let mut needs = BTreeMap::new();
         for running in affected {
             let name = running.object.name_any();
             let need = self.reconcile_stream(running, &volumes).await;
             let need = need.unwrap_or_else(|failure| {
                 warn!(stream = name, %failure, "recovery of stream failed, retrying");
-                Some((
-                    Reason::Refused,
-                    format!("the recovery has failed, and is retried: {failure}"),
-                ))
+                let text = format!("the recovery has failed, and is retried: {failure}");
+                Some(Need::new(Reason::Refused, text))
             });
             needs.extend(need.map(|need| (name, need)));
         }
@@ -121,32 +136,43 @@ impl RecoveryController {
                 .or_else(|| late_claim(&restored, &name, running.name.as_str()));
             if let Some(text) = text {
                 let need = needs.entry(name);
-                need.or_insert((Reason::OrphanedLogs, text));
+                need.or_insert(Need::new(Reason::OrphanedLogs, text));
             }
         }
+        let start = Instant::now();
         for pool in pools {
-            let own = volumes.of_pool(&pool.name_any());
+            let (name, own) = (pool.name_any(), volumes.of_pool(&pool.name_any()));
             let orphans = orphans(&own, &in_use, &origins);
-            if let Err(failure) = self
-                .reconcile_pool(pool, &own, &orphans, &report, &in_use)
-                .await
-            {
-                warn!(pool = pool.name_any(), %failure, "orphaned logs not listed or deleted, retrying");
+            let done = self.reconcile_pool((pool, inventory), &own, &orphans, report, &in_use);
+            let error = done.await.err().map(|it| with_causes(it.as_ref()));
+            let mut unread = volumes.errors.iter();
+            let unread = unread.find(|(pod, _)| pod.stateful_set() == set_name(&name));
+            if let Some(failure) = error.as_ref().or(unread.map(|(_, error)| error)) {
+                warn!(
+                    pool = name,
+                    failure, "orphaned logs not listed or deleted, retrying"
+                );
+                self.failures.record_pool(&name, ORPHANS, failure);
             }
         }
-        let at = Some(Instant::now());
-        *self.findings() = Findings { at, needs };
+        self.failures.end_round(ORPHANS, start);
+        let is_read = |pod: &_| report.disks.contains_key(pod) && !volumes.errors.contains_key(pod);
+        let mounted = pools.iter().flat_map(|pool| inventory.mounted(pool));
+        let silent: Vec<_> = mounted.filter(|(pod, _)| !is_read(pod)).collect();
+        let unobserved = streams.iter().filter(|running| {
+            let shards = running.stream.iter().flat_map(|it| it.shards.values());
+            let mut claims = silent.iter().map(|(_, claim)| claim);
+            shards.flat_map(|it| &it.replicas).any(|pod| !is_read(pod))
+                || claims.any(|claim| lists_stream(claim, running.name.as_str()))
+        });
+        let mut findings = self.findings();
+        findings.unobserved = unobserved.map(|it| it.object.name_any()).collect();
+        (findings.at, findings.needs) = (Some(Instant::now()), needs);
     }
 
     /// Adds or removes the condition `RecoveryNeeded`.
     pub fn amend(&self, object: &DataStream, conditions: &mut Vec<Condition>, now: Time) {
-        let (findings, kind) = (self.findings(), ConditionType::RecoveryNeeded);
-        if let Some((reason, text)) = findings.needs.get(&object.name_any()) {
-            let update = ConditionUpdate::holds(kind, *reason, text.clone());
-            record(conditions, update, object.metadata.generation, now);
-        } else if findings.at.is_some() {
-            conditions.retain(|it| it.kind != kind);
-        }
+        self.findings().amend(object, conditions, now);
     }
 
     fn running(&self, object: DataStream) -> Option<Running> {
@@ -158,11 +184,12 @@ impl RecoveryController {
             && self.catalog.owns_stream_name(&object.name_any());
         let stream = self.catalog.stream_of(&object.name_any());
         let is_broken =
-            self.catalog.is_inconsistent(&name) || stream.is_none_or(|it| is_stuck(&it));
+            self.catalog.is_inconsistent(&name) || stream.as_deref().is_none_or(is_stuck);
         is_running.then_some(Running {
             object,
             name,
             uid,
+            stream,
             is_broken,
         })
     }
@@ -190,9 +217,7 @@ impl RecoveryController {
             let shards = || stream.into_iter().flat_map(|stream| stream.shards.values());
             if unused.contains(&running.name)
                 || running.is_broken
-                || is_forced(&running.object)
-                || has_lost_data(&running.object)
-                || shards().any(|it| lacks_majority(it, &report.disks))
+                || may_need_recovery(&running.object, stream.map(|it| &**it), &report.disks)
             {
                 let disks = report.disks.iter();
                 let holders = disks.filter(|(_, it)| it.streams.contains(running.name.as_str()));
@@ -208,37 +233,43 @@ impl RecoveryController {
             .keys()
             .filter(|pod| sets.contains(pod.stateful_set()));
         let more: Vec<_> = more
-            .filter(|pod| !volumes.by_pod.contains_key(*pod))
+            .filter(|pod| !volumes.by_pod.contains_key(*pod) && !volumes.errors.contains_key(*pod))
             .cloned()
             .collect();
-        volumes.by_pod.extend(self.read_volumes(more).await.by_pod);
+        volumes.extend(self.read_volumes(more).await);
         if volumes.by_pod.is_empty() || volumes.older_pod().is_some() {
             affected.clear();
         }
-        (Volumes::new(volumes.by_pod), affected)
+        (volumes, affected)
     }
 
     /// `volumes` and `orphans` are those of the pool, if they were read.
     async fn reconcile_pool(
         &self,
-        pool: &ShardPool,
+        (pool, inventory): (&ShardPool, &Inventory),
         volumes: &Volumes,
         orphans: &[(&StreamName, Incarnation<'_>)],
         report: &DiskReport,
         in_use: &HashSet<ShardUid>,
     ) -> anyhow::Result<()> {
+        let pods = inventory.mounted(pool).map(|(pod, _)| pod);
+        let answered = disks_of(report, &pool.name_any());
+        if answered.is_empty() {
+            return Ok(());
+        }
         if !has_unused_logs(pool, report, in_use) {
-            let answered = disks_of(report, &pool.name_any()).into_keys();
-            let answered: Vec<_> = answered.cloned().collect();
-            return self.list_orphans(pool, &[], &answered).await;
+            let silent = pods.filter(|pod| !answered.contains_key(pod)).collect();
+            return self.list_orphans(pool, &[], &silent).await;
         }
         if volumes.by_pod.is_empty() || volumes.older_pod().is_some() {
             return Ok(());
         }
-        let answered: Vec<PodName> = volumes.by_pod.keys().cloned().collect();
+        let silent = pods
+            .filter(|pod| !volumes.by_pod.contains_key(pod))
+            .collect();
         match pool.annotations().get(labels::DELETE_LOGS) {
-            Some(id) => self.delete_orphans(pool, id, orphans, &answered).await,
-            None => self.list_orphans(pool, orphans, &answered).await,
+            Some(id) => self.delete_orphans(pool, id, orphans, &silent).await,
+            None => self.list_orphans(pool, orphans, &silent).await,
         }
     }
 
@@ -247,18 +278,25 @@ impl RecoveryController {
         &self,
         running: &Running,
         volumes: &Volumes,
-    ) -> anyhow::Result<Option<(Reason, String)>> {
+    ) -> anyhow::Result<Option<Need>> {
         let Running {
             object,
             name,
             uid,
+            stream,
             is_broken,
         } = running;
         if let Some(text) = self
             .repair(object, (name, *uid), volumes, *is_broken)
             .await?
         {
-            return Ok(Some((Reason::Unsafe, text)));
+            return Ok(Some(Need {
+                closed: stream
+                    .as_ref()
+                    .map(|it| closed_logs(it, volumes))
+                    .unwrap_or_default(),
+                ..Need::new(Reason::Unsafe, text)
+            }));
         }
         let Some(stream) = self.catalog.stream_of(&object.name_any()) else {
             return Ok(None);
@@ -276,10 +314,10 @@ impl RecoveryController {
             describe(&lost),
             force_command(object)
         );
-        Ok(Some((Reason::DiskLost, text)))
+        Ok(Some(Need::new(Reason::DiskLost, text)))
     }
 
-    fn findings(&self) -> MutexGuard<'_, Findings> {
+    pub(super) fn findings(&self) -> MutexGuard<'_, Findings> {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -338,24 +376,11 @@ fn is_stuck(stream: &Stream) -> bool {
             && shards.any(|it| it.status == ShardStatus::Sealing))
 }
 
-/// A new disk can have an empty log of the shard, which the last voter has asked it to create.
-fn has_lost_data(object: &DataStream) -> bool {
-    let status = object.status.as_ref();
-    status.is_some_and(|it| holds(&it.conditions, ConditionType::DataLost))
-}
-
 /// Also true while logs are to be deleted.
 fn has_unused_logs(pool: &ShardPool, report: &DiskReport, in_use: &HashSet<ShardUid>) -> bool {
     let disks = disks_of(report, &pool.name_any());
     pool.annotations().contains_key(labels::DELETE_LOGS)
         || disks.values().any(|disk| !disk.shards.is_subset(in_use))
-}
-
-/// Whether half of the assigned pods answer without the log. That is also so while replicas are added.
-fn lacks_majority(shard: &Shard, disks: &BTreeMap<PodName, Disk>) -> bool {
-    let assigned = shard.replicas.iter().filter_map(|pod| disks.get(pod));
-    let without = assigned.filter(|disk| !disk.shards.contains(&shard.uid));
-    shard.replicas.len() > 1 && without.count() * 2 >= shard.replicas.len()
 }
 
 /// The text for a stream that runs beside records of another stream with its name.

@@ -9,19 +9,24 @@ use anabranch_domain::catalog::{
     StreamMode,
 };
 use anabranch_domain::quota::Limits;
-use anabranch_domain::reshard::next_operations;
+use anabranch_domain::reshard::{ShardFacts, next_operations};
 use anabranch_domain::{
     HashKey, PodName, ReplicaId, SequenceNumber, ShardId, ShardPhase, ShardUid, StreamName,
     StreamUid, Timestamp,
 };
-use anabranch_shard_api::{CatalogEntry, ShardSummary, StoredLog, StoredLogs};
+use anabranch_shard_api::{
+    CatalogEntry, LogsError, ShardLogs, ShardSummary, ShardTarget, StoredLog, StoredLogs,
+};
+use futures_util::future::BoxFuture;
 use proptest::prelude::*;
 
 use super::incarnations::incarnations;
+use super::lineage::outdated_children;
 use super::lineage::{Gap, Lineage, Sources, rebuild};
 use super::majority::{Step, TRIGGER, describe, lost_majorities, next_step};
 use super::observe::Volumes;
-use super::orphans::{listing, orphans};
+use super::orphans::{is_shown, listing, orphans};
+use super::without_used_children;
 
 const MIDDLE: u128 = 1 << 127;
 
@@ -340,11 +345,9 @@ fn records_of_an_earlier_release_never_get_other_numbers_unasked() {
     for log in logs.iter_mut().filter(|log| log.is_child) {
         log.activated_at = Some(history.now.plus(Duration::from_secs(5)));
     }
-    assert_eq!(
-        rebuilt_exactly(&restored, &logs, &[]),
-        same,
-        "a pod's clock was ahead"
-    );
+    assert_eq!(rebuilt_exactly(&restored, &logs, &[]), unknown);
+    let estimate = rebuilt(&restored, &logs).map(|it| listed(&it.shards[1..]));
+    assert_eq!(estimate, same, "a pod's clock was ahead");
 
     for log in &mut logs {
         log.summary.next_ordinal = 0;
@@ -352,6 +355,191 @@ fn records_of_an_earlier_release_never_get_other_numbers_unasked() {
     assert!(
         rebuilt_exactly(&[], &logs, &[]).is_ok(),
         "no record has a number"
+    );
+}
+
+/// A split that is finished `delay` after its children were activated. With the objects from that time.
+fn slow_split(delay: Duration) -> (History, Vec<Shard>) {
+    let mut history = History::new(1, 1);
+    history.request(vec![HashKey::new(MIDDLE)], Vec::new(), "Test");
+    history.begin();
+    let backup = history.objects();
+    history.now = history.now.plus(delay);
+    history.finish();
+    (history, backup)
+}
+
+/// The logs of [`slow_split`] as an earlier release has stored them. They do not show when it was finished.
+fn logs_of_slow_split(history: &History, backup: &[Shard]) -> Vec<StoredLog> {
+    let activated = backup[1].created.minus(Duration::from_millis(1));
+    let mut logs = history.logs(false);
+    for log in &mut logs {
+        if log.is_child {
+            log.activated_at = Some(activated);
+        } else {
+            log.summary.last_arrival = activated;
+        }
+    }
+    logs
+}
+
+#[test]
+fn objects_from_any_write_of_a_split_prove_no_time() {
+    let (history, backup) = slow_split(Duration::from_mins(1));
+    let (current, logs) = (history.objects(), logs_of_slow_split(&history, &backup));
+    // An earlier attempt to finish the split was interrupted after one child, or after both.
+    let attempt = slow_split(Duration::ZERO).0.objects();
+    let after = |children: usize| {
+        [
+            &backup[..1],
+            &attempt[1..=children],
+            &backup[children + 1..],
+        ]
+        .concat()
+    };
+    for objects in [backup.clone(), after(1), after(2)] {
+        let statusless = objects.iter().cloned().map(without_status).collect();
+        for objects in [objects[1..].to_vec(), objects, statusless] {
+            assert_eq!(
+                rebuilt_exactly(&objects, &logs, &[]),
+                Err(Gap::UnknownTime(id(1), 2))
+            );
+            let (number, same) = (
+                current[1].starting_sequence_number(),
+                Ok(listed(&current[1..])),
+            );
+            assert_eq!(rebuilt_exactly(&objects, &logs, &[number]), same);
+            assert_eq!(rebuilt_exactly(&objects, &history.logs(true), &[]), same);
+        }
+    }
+}
+
+#[test]
+fn a_closed_parent_or_an_added_replica_proves_the_time() {
+    let (history, backup) = slow_split(Duration::from_mins(1));
+    let (current, mut logs) = (history.objects(), logs_of_slow_split(&history, &backup));
+    let same = Ok(listed(&current[1..]));
+    for log in logs.iter_mut().filter(|log| log.is_child) {
+        log.created = log.created.plus(Duration::from_mins(5));
+    }
+    assert_eq!(
+        rebuilt_exactly(&current, &logs, &[]),
+        same,
+        "the clock went back during the split"
+    );
+    let mut logs = logs_of_slow_split(&history, &backup);
+    (logs[3].has_joined, logs[3].created) = (true, current[1].created);
+    for objects in [&backup[..], &[]] {
+        assert_eq!(rebuilt_exactly(objects, &logs, &[]), same);
+    }
+}
+
+#[test]
+fn only_a_majority_of_intact_logs_shows_that_a_child_has_no_record() {
+    let (history, backup) = slow_split(Duration::from_mins(1));
+    let mut logs = logs_of_slow_split(&history, &backup);
+    for log in &mut logs {
+        log.summary.next_ordinal = 0;
+    }
+    assert!(rebuilt_exactly(&backup, &logs, &[]).is_ok());
+    let unknown = Err(Gap::UnknownTime(id(2), 1));
+    assert_eq!(rebuilt_exactly(&backup, &logs[..7], &[]), unknown);
+    (logs[8].voters, logs[8].last_entry) = (Vec::new(), (0, 0));
+    assert_eq!(rebuilt_exactly(&[], &logs, &[]), unknown, "damaged");
+}
+
+#[test]
+fn a_running_stream_notices_objects_from_the_middle_of_a_split() {
+    let (history, mut backup) = slow_split(Duration::from_mins(1));
+    let outdated =
+        |objects: &[Shard], logs: &[StoredLog]| outdated_children(objects, &Vec::from_iter(logs));
+    let mut logs = history.logs(true);
+    assert_eq!(outdated(&backup, &logs), [id(1), id(2)]);
+    assert_eq!(outdated(&history.objects(), &logs), []);
+
+    for log in logs.iter_mut().filter(|log| log.is_child) {
+        (log.entry, log.summary.next_ordinal) = (None, 0);
+        log.summary.phase = ShardPhase::AwaitingActivation;
+    }
+    assert_eq!(outdated(&backup, &logs), [], "the split is running");
+    backup[1].replicas.clear();
+    assert_eq!(outdated(&backup, &logs), [id(1)]);
+    assert_eq!(
+        outdated(&rebuilt(&backup, &logs).expect("complete").shards, &logs),
+        []
+    );
+}
+
+/// Logs in one phase. `None` if their pods do not answer.
+struct InPhase(Option<ShardPhase>);
+
+type Answer<'a, T> = BoxFuture<'a, Result<T, LogsError>>;
+
+impl ShardLogs for InPhase {
+    fn facts<'a>(&'a self, _: ShardTarget<'a>) -> Answer<'a, Option<ShardFacts>> {
+        Box::pin(async move {
+            let phase = self.0.ok_or(LogsError::Failed("no answer".into()))?;
+            let last_arrival = Timestamp::EPOCH;
+            Ok(Some(ShardFacts {
+                phase,
+                last_arrival,
+            }))
+        })
+    }
+
+    fn has_records<'a>(&'a self, _: ShardTarget<'a>) -> Answer<'a, bool> {
+        unreachable!()
+    }
+
+    fn create<'a>(&'a self, _: ShardTarget<'a>) -> Answer<'a, ()> {
+        unreachable!()
+    }
+
+    fn close<'a>(&'a self, _: ShardTarget<'a>, _: u64, _: &'a [ShardId]) -> Answer<'a, ()> {
+        unreachable!()
+    }
+
+    fn activate<'a>(&'a self, _: ShardTarget<'a>, _: u64, _: Timestamp) -> Answer<'a, ()> {
+        unreachable!()
+    }
+
+    fn destroy<'a>(&'a self, _: ShardTarget<'a>) -> Answer<'a, ()> {
+        unreachable!()
+    }
+}
+
+#[tokio::test]
+async fn children_get_their_first_pods_only_while_the_log_of_their_parent_is_open() {
+    let mut history = History::new(1, 1);
+    history.request(vec![HashKey::new(MIDDLE)], Vec::new(), "Test");
+    history.begin();
+    let shards = history.stream().shards.values();
+    let all: Vec<_> = shards.map(|it| (it.uid, vec![replica(7).pod])).collect();
+    for (phase, count) in [
+        (Some(ShardPhase::Open), 3),
+        (Some(ShardPhase::Closed), 1),
+        (None, 1),
+    ] {
+        let placed = without_used_children(&InPhase(phase), &history.snapshot, &all).await;
+        assert_eq!(placed, all[..count]);
+    }
+}
+
+#[test]
+fn a_command_deletes_no_more_logs_than_its_author_could_see() {
+    let mut history = History::new(1, 1);
+    history.toggle([MIDDLE]);
+    let (logs, no_origins) = (history.logs(true), BTreeMap::new());
+    let volumes = volumes(&logs, &[0, 1, 2], &[]);
+    let in_use = logs.iter().filter(|it| it.is_child).map(|it| it.uid);
+    let leftover = orphans(&volumes, &in_use.collect(), &no_origins);
+    let shown = listing(&leftover, &[], &BTreeSet::new());
+    assert!(is_shown(&leftover[0].1, &shown));
+    let all = orphans(&volumes, &HashSet::new(), &no_origins);
+    assert!(!is_shown(&all[0].1, &shown), "the DataStream is lost since");
+    assert!(
+        !is_shown(&all[0].1, &[]),
+        "the pool is restored with the annotation"
     );
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anabranch_crds::condition::Condition;
 use anabranch_crds::quantity::bytes;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
@@ -9,7 +10,13 @@ use anabranch_domain::PodName;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 
-use crate::pools::{has_volume, is_unread_restore, listed_streams, lists_stream, shard_pod_of};
+use crate::pools::{
+    has_volume, is_unread_restore, listed_streams, lists_stream, pod_of_claim, shard_pod_of,
+};
+
+/// Begins the text of [`never_read_text`].
+const NEVER_READ: &str = "the stream has started empty";
+const NAMED_MAX: usize = 10;
 
 /// The storage of a namespace.
 #[derive(Debug, Default)]
@@ -36,8 +43,6 @@ pub(super) struct Unread {
     pub(super) own_size: Option<String>,
     /// Claims that are known to have records of the stream, by the pool that does not exist.
     pub(super) without_pool: BTreeMap<String, Vec<String>>,
-    /// Claims without a pool of which nothing is known. Each deleted stream of an earlier release has left some.
-    pub(super) unknown: Vec<String>,
 }
 
 impl Inventory {
@@ -74,13 +79,37 @@ impl Inventory {
                 let pool = label.or(set.strip_suffix("-shards")).unwrap_or(set);
                 let claims = unread.without_pool.entry(pool.to_owned()).or_default();
                 claims.push(claim.name_any());
-            } else if listed_streams(claim).is_none() {
-                unread.unknown.push(claim.name_any());
             }
         }
         let smallest = own_sizes.into_iter().min_by_key(|size| bytes(size));
         unread.own_size = smallest.map(str::to_owned);
         unread
+    }
+
+    /// Claims of which nothing is known, and whose pool does not exist or has not read them yet. Each deleted stream of an
+    /// earlier release has left some, so they do not keep a stream from starting.
+    pub(super) fn never_read(&self, has_answered: impl Fn(&PodName) -> bool) -> Vec<String> {
+        let is_unread = |claim: &&PersistentVolumeClaim| {
+            let pod = shard_pod_of(claim).filter(|pod| !has_answered(pod));
+            let is_left = |pool| is_new(pool) && is_reused(claim, pool);
+            has_volume(claim)
+                && listed_streams(claim).is_none()
+                && pod.is_some_and(|pod| self.pool_of(&pod).is_none_or(is_left))
+        };
+        let claims = self.claims.iter().filter(is_unread);
+        claims.map(PersistentVolumeClaim::name_any).collect()
+    }
+
+    /// The claims with a volume that the pods of `pool` mount. The pool removes a pod only when its volume is empty.
+    pub(super) fn mounted(
+        &self,
+        pool: &ShardPool,
+    ) -> impl Iterator<Item = (PodName, &PersistentVolumeClaim)> {
+        let set = set_name(&pool.name_any());
+        let pods = self.sets.get(&set).copied().unwrap_or(u32::MAX);
+        let claims = self.claims.iter().filter(|claim| has_volume(claim));
+        let claims = claims.filter_map(move |it| Some((pod_of_claim(it, &set)?, it)));
+        claims.filter(move |(pod, _)| pod.ordinal() < pods)
     }
 
     /// Restored claims that no pod can read, because their pool does not exist.
@@ -99,20 +128,45 @@ impl Inventory {
         claim: &PersistentVolumeClaim,
         pod: &PodName,
     ) -> bool {
-        let status = pool.status.as_ref();
-        let is_new_pool = status.is_none_or(|it| it.orphaned_logs.is_none());
         // A pool removes a pod only when its volume is empty.
         let pods = self.sets.get(pod.stateful_set());
-        let is_starting = is_new_pool && pods.is_none_or(|pods| pod.ordinal() < *pods);
+        let is_starting = is_new(pool) && pods.is_none_or(|pods| pod.ordinal() < *pods);
         if [new.pool, new.object].contains(&pool.name_any().as_str()) {
             return is_starting || is_unread_restore(claim);
         }
         // A pod that cannot start must not keep the streams of all other pools from starting.
-        let is_reused = claim.creation_timestamp() < pool.creation_timestamp();
         !pool.labels().contains_key(labels::STREAM)
             && (is_unread_restore(claim)
-                || (is_starting && is_reused && listed_streams(claim).is_none()))
+                || (is_starting && is_reused(claim, pool) && listed_streams(claim).is_none()))
     }
+}
+
+/// Whether the pool has yet to read all its volumes.
+fn is_new(pool: &ShardPool) -> bool {
+    let status = pool.status.as_ref();
+    status.is_none_or(|it| it.orphaned_logs.is_none())
+}
+
+fn is_reused(claim: &PersistentVolumeClaim, pool: &ShardPool) -> bool {
+    claim.creation_timestamp() < pool.creation_timestamp()
+}
+
+/// The text for a stream that has started empty beside the `claims` of [`Inventory::never_read`].
+pub(super) fn never_read_text(claims: &[String]) -> Option<String> {
+    let named = claims[..claims.len().min(NAMED_MAX)].join(" ");
+    (!claims.is_empty()).then(|| {
+        format!(
+            "{NEVER_READ}, and {} claims that may have its records were never read. To read them, create their ShardPool. If they \
+             have no records that you need, delete them, or say so: kubectl annotate pvc {named} {}=",
+            claims.len(),
+            labels::STREAMS
+        )
+    })
+}
+
+/// Only the condition remembers how the stream has started.
+pub(super) fn has_started_empty(condition: &Condition) -> bool {
+    condition.message.starts_with(NEVER_READ)
 }
 
 /// The text for a stream that has started before one of the `restored` claims with its records came back.
@@ -236,10 +290,45 @@ mod tests {
         assert!(waits("orders", provisioned("orders-shards-0")));
         let known = unread("shared", with_streams("green-shards-1", &["orders"]));
         assert_eq!(known.without_pool["green"], ["data-green-shards-1"]);
-        let unknown = unread("shared", provisioned("green-shards-1"));
-        assert_eq!(unknown.unknown, ["data-green-shards-1"]);
-        for other in [with_streams("green-shards-1", &["a"]), provisioned("db-0")] {
-            assert_eq!(unread("shared", other), Unread::default());
+        let never_read = |claim| {
+            let inventory = Inventory {
+                claims: vec![claim],
+                ..Inventory::default()
+            };
+            inventory.never_read(|_| false)
+        };
+        let unknown = never_read(provisioned("green-shards-1"));
+        assert_eq!(unknown, ["data-green-shards-1"]);
+        let mut dismissed = made_by_hand("green-shards-1");
+        let annotations = dismissed.annotations_mut();
+        annotations.insert(labels::STREAMS.to_owned(), String::new());
+        for other in [
+            with_streams("green-shards-1", &["a"]),
+            provisioned("db-0"),
+            dismissed,
+        ] {
+            assert_eq!(unread("shared", other.clone()), Unread::default());
+            assert_eq!(never_read(other), [""; 0]);
         }
+    }
+
+    #[test]
+    fn a_claim_is_unread_until_the_pods_of_its_new_pool_answer() {
+        let time = |second| json!(format!("2026-01-01T00:00:0{second}Z"));
+        let time = |second| serde_json::from_value(time(second)).expect("a time");
+        let never_read = |claim_created, has_answered| {
+            let mut claim = provisioned("green-shards-0");
+            let mut pool = ShardPool::new("green", ShardPoolSpec::default());
+            claim.metadata.creation_timestamp = time(claim_created);
+            pool.metadata.creation_timestamp = time(5);
+            let inventory = Inventory {
+                claims: vec![claim],
+                pools: vec![pool],
+                ..Inventory::default()
+            };
+            inventory.never_read(|_| has_answered).len()
+        };
+        assert_eq!((never_read(1, false), never_read(1, true)), (1, 0));
+        assert_eq!(never_read(6, false), 0, "the pool has created it");
     }
 }

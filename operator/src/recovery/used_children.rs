@@ -1,0 +1,48 @@
+//! Keeps the placement from giving new pods to child shards that had some before a restore of their objects.
+//!
+//! New logs on other pods would take the place of those with the records, which the operator would then delete as leftovers.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::{PodName, ShardPhase, ShardUid};
+use anabranch_shard_api::{ShardLogs, ShardTarget};
+use futures_util::future::join_all;
+use tokio::time::timeout;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The `placements`, without the first ones of children whose parent may have a closed log. A log is closed only after the
+/// children have their pods. The recovery then finds these pods.
+pub async fn without_used_children(
+    logs: &dyn ShardLogs,
+    catalog: &Snapshot,
+    placements: &[(ShardUid, Vec<PodName>)],
+) -> Vec<(ShardUid, Vec<PodName>)> {
+    let placed: HashSet<_> = placements.iter().map(|(uid, _)| *uid).collect();
+    let mut parents = BTreeMap::new();
+    for stream in catalog.streams.values().filter(|_| !placed.is_empty()) {
+        let shards = stream.shards.values();
+        for child in shards.filter(|it| it.replicas.is_empty() && placed.contains(&it.uid)) {
+            for parent in child.parents().filter_map(|id| stream.shards.get(&id)) {
+                let empty = (ShardTarget::of(stream, parent), Vec::new());
+                parents.entry(parent.uid).or_insert(empty).1.push(child.uid);
+            }
+        }
+    }
+    let mut checks = Vec::new();
+    for (parent, children) in parents.into_values() {
+        checks.push(async move {
+            match timeout(ANSWER_TIMEOUT, logs.facts(parent)).await {
+                Ok(Ok(facts)) if facts.is_none_or(|it| it.phase != ShardPhase::Closed) => {
+                    Vec::new()
+                }
+                _ => children,
+            }
+        });
+    }
+    let held: HashSet<_> = join_all(checks).await.into_iter().flatten().collect();
+    let allowed = placements.iter().filter(|(uid, _)| !held.contains(uid));
+    allowed.cloned().collect()
+}

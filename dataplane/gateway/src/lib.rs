@@ -31,6 +31,7 @@ pub use http::{Authenticator, BodyBudget, Gateway, is_read_only};
 pub use metrics::Metrics;
 pub use operations::{OperationOutput, dispatch};
 pub use request::CallRates;
+pub use routing::{Invocation, InvocationIds};
 pub use services::Services;
 pub use sign_outs::SessionId;
 pub use token_keys::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};

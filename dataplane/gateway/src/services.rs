@@ -14,6 +14,7 @@ use anabranch_wire::{ApiError, ErrorKind};
 use crate::fanout::Subscriptions;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
+use crate::routing::InvocationIds;
 use crate::token_keys::TokenKeys;
 
 /// Everything that an operation may use.
@@ -39,6 +40,7 @@ pub struct Services {
     pub offers_tables: bool,
     /// Rate limits of control-plane calls.
     pub calls: CallRates,
+    pub invocation_ids: InvocationIds,
     /// How long a put waits for a reshard before it fails. Shorter than the timeout of every SDK.
     pub put_time_limit: Duration,
 }

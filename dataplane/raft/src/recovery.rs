@@ -8,7 +8,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use anabranch_domain::shard_state::RecentAppends;
+use anabranch_domain::shard_state::{RecentAppends, RecentCalls};
 use anabranch_domain::{InitialState, PodName, ShardUid};
 use anabranch_store::entry::{Close, Entry, EntryError, EntryKind, Envelope, Tokens, tokens};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
@@ -23,7 +23,7 @@ use crate::types::Vote;
 pub const PIPELINE_ENTRIES_MAX: u64 = 16;
 /// How far back the tokens of recent appends are loaded: a bit more than the 10 seconds for which a gateway retries an
 /// append with an unknown outcome. Measured like in [`RecentAppends`], which limits the step between two entries in
-/// case a clock jumps.
+/// case a clock jumps. Entries within [`RecentCalls::AGE_MAX`] of the last one are loaded too.
 const RECENT_APPENDS_TIME: Duration = Duration::from_secs(15);
 /// Limits what a start reads, as does the next constant.
 const RECENT_APPENDS_ENTRIES_MAX: usize = 4_096;
@@ -208,7 +208,9 @@ pub(crate) fn recent_appends(
             if let [.., (after, _), (before, _)] = entries.as_slice() {
                 age += RecentAppends::step(before.time, after.time);
             }
-            let is_enough = age > RECENT_APPENDS_TIME
+            let has_calls = matches!(entries.as_slice(), [(newest, _), .., (oldest, _)]
+                if newest.time.saturating_since(oldest.time) > RecentCalls::AGE_MAX);
+            let is_enough = (age > RECENT_APPENDS_TIME && has_calls)
                 || entries.len() >= RECENT_APPENDS_ENTRIES_MAX
                 || bytes >= RECENT_APPENDS_BYTES_MAX;
             if is_enough || failed.is_some() {
@@ -226,6 +228,11 @@ pub(crate) fn recent_appends(
     }
     let mut recent = RecentAppends::default();
     for (envelope, appends) in entries.into_iter().rev() {
+        for run in appends.clone().into_iter().flat_map(Tokens::runs) {
+            recent
+                .calls
+                .insert(envelope.time, envelope.first_ordinal, run);
+        }
         for append in appends.into_iter().flatten() {
             let first_ordinal = envelope.first_ordinal + u64::from(append.first_record);
             recent.insert(envelope.time, append.token, first_ordinal);

@@ -99,12 +99,16 @@ impl StateMachine {
 fn command(entry: &Entry) -> Result<ShardCommand, io::Error> {
     let envelope = entry.envelope();
     Ok(match envelope.kind {
-        EntryKind::Append => ShardCommand::Append {
-            first_ordinal: envelope.first_ordinal,
-            arrival: envelope.time,
-            record_count: envelope.record_count,
-            tokens: tokens(entry).map_err(io::Error::other)?.collect(),
-        },
+        EntryKind::Append => {
+            let tokens = tokens(entry).map_err(io::Error::other)?;
+            ShardCommand::Append {
+                first_ordinal: envelope.first_ordinal,
+                arrival: envelope.time,
+                record_count: envelope.record_count,
+                runs: tokens.clone().runs().collect(),
+                tokens: tokens.collect(),
+            }
+        }
         EntryKind::Close => {
             let Close { epoch, children } = Close::decode(entry).map_err(io::Error::other)?;
             ShardCommand::Close { epoch, children }

@@ -8,10 +8,11 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
+use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, LoadCounts, LoadPeriod, Resolution, ShardUid, Timestamp};
 use tokio::time::Instant;
 
-use super::{AppendError, ReadError, ReplicaSelector};
+use super::{AppendError, CallAttempt, ReadError, ReplicaSelector};
 use crate::position::{ReadFrom, ReadLimits, Resume};
 use crate::read_batch::ReadBatch;
 use crate::record::Append;
@@ -32,6 +33,15 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         append: Append,
         attempt: Attempt,
     ) -> AppendResult;
+
+    /// The records of a call that its earlier attempts have stored in the shard, which may be closed. Their appends that have not
+    /// reached the leader yet are rejected from now on.
+    async fn find_call(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        attempt: CallAttempt,
+    ) -> Result<Vec<StoredRun>, AppendError>;
 
     /// Reads records from the shard's leader, starting at `from`.
     async fn read(

@@ -10,6 +10,7 @@
 
 mod addresses;
 mod appends;
+pub mod calls;
 mod client;
 mod cluster_health;
 mod error;
@@ -40,6 +41,7 @@ mod stored_logs;
 mod tuning;
 
 pub use addresses::PodAddresses;
+pub use calls::{CallAttempt, CallPart};
 pub use client::{AppendResult, Attempt, Freshness, Reader, ShardClient, ShardTraffic};
 pub use cluster_health::ClusterHealth;
 pub use error::{AppendError, ReadError, Retry};

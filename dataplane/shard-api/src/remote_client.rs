@@ -10,6 +10,7 @@ use std::time::Duration;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
+use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{
     HighWatermark, LoadPeriod, PodName, Resolution, ShardUid, StreamName, Timestamp,
 };
@@ -22,6 +23,7 @@ use super::{
     AppendError, AppendResult, Attempt, Freshness, ReadError, Reader, ReplicaSelector, ShardClient,
     Unread, messages,
 };
+use crate::calls::{self, CallAttempt, remove_at};
 use crate::messages::BatchError;
 use crate::position::{ReadFrom, ReadLimits, Resume};
 use crate::proto as pb;
@@ -41,7 +43,7 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(4);
 /// over.
 const REPLICATED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Redirects to a named leader in one attempt.
-const REDIRECTS_MAX: usize = 3;
+pub(crate) const REDIRECTS_MAX: usize = 3;
 /// Timeout of one read from a shard with one replica.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Total time for the retries of one read.
@@ -54,14 +56,18 @@ const READ_BACKOFF: Duration = Duration::from_millis(20);
 /// Timeout for the leader's end index. The leader responds without waiting.
 const LAG_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
+pub(crate) fn append_timeout(shard: &Shard) -> Duration {
+    if shard.replicas.len() > 1 {
+        REPLICATED_TIMEOUT
+    } else {
+        APPEND_TIMEOUT
+    }
+}
+
 impl RemoteShards {
     /// Sends an append to the shard's leader.
     async fn send_append(&self, shard: &Shard, request: &pb::AppendRequest) -> AppendResult {
-        let time_limit = if shard.replicas.len() > 1 {
-            REPLICATED_TIMEOUT
-        } else {
-            APPEND_TIMEOUT
-        };
+        let time_limit = append_timeout(shard);
         for _ in 0..REDIRECTS_MAX {
             let Some(pod) = self.leader_of(shard) else {
                 return unavailable("the shard is not assigned to pods yet");
@@ -303,21 +309,30 @@ impl ShardClient for RemoteShards {
                 .unwrap_or_default(),
             is_admitted: attempt == Attempt::Repeated,
             is_all_or_nothing: true,
+            call: append.call.as_ref().map(calls::part_to),
         };
         let first = self.send_append(shard, &request).await;
         if first.outcome.is_some() || first.throttled.len() == request.records.len() {
             return first;
         }
-        let mut indexes = 0..;
-        let is_admitted = |index| first.throttled.binary_search(&index).is_err();
-        request
-            .records
-            .retain(|_| indexes.next().is_some_and(is_admitted));
+        remove_at(&mut request.records, &first.throttled);
+        if let Some(call) = &mut request.call {
+            remove_at(&mut call.indexes, &first.throttled);
+        }
         request.is_admitted = true;
         AppendResult {
             outcome: self.send_append(shard, &request).await.outcome,
             throttled: first.throttled,
         }
+    }
+
+    async fn find_call(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        attempt: CallAttempt,
+    ) -> Result<Vec<StoredRun>, AppendError> {
+        self.find_call_at_leader(stream, shard, attempt).await
     }
 
     async fn read(

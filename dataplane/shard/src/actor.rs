@@ -25,6 +25,7 @@ use anabranch_store::entry::{Activate, Close, EntryBuilder, EntryPosition};
 use super::ShardLimits;
 use crate::backoff::Backoff;
 use crate::batcher::{BatchedAppend, Batcher};
+use crate::call_lookups::CallLookups;
 use crate::error::Failure;
 use crate::event::{Action, Control, Event, QueuedAppend};
 use crate::in_flight_dedup::InFlightDedup;
@@ -105,6 +106,7 @@ pub(crate) struct Actor {
     next_ticket: u64,
     /// Finds repeated attempts of appends that are queued or in flight.
     dedup: InFlightDedup,
+    lookups: CallLookups,
     /// Delays the restart of the group after a failure.
     backoff: Backoff,
     pending_action: Option<Action>,
@@ -127,6 +129,7 @@ impl Actor {
             in_flight: VecDeque::new(),
             next_ticket: 0,
             dedup: InFlightDedup::default(),
+            lookups: CallLookups::default(),
             backoff: Backoff::new(limits.restart_backoff_max),
             pending_action: None,
             just_closed: false,
@@ -156,6 +159,7 @@ impl Actor {
     pub(crate) fn handle(&mut self, event: Event, now: Timestamp) {
         match event {
             Event::Append(queued) => self.queue_append(queued),
+            Event::Lookup { attempt, reply } => self.lookups.add(attempt, reply, now),
             Event::Control { command, reply } => {
                 self.queue.push_back(Queued::Control { command, reply });
             }
@@ -194,6 +198,12 @@ impl Actor {
     }
 
     fn queue_append(&mut self, queued: QueuedAppend) {
+        if let Some(part) = &queued.append.call
+            && self.lookups.is_fenced(part)
+        {
+            let text = "the client has retried this call".to_owned();
+            return queued.reply.refuse(AppendError::Failed(text));
+        }
         let token = queued.append.token;
         let Some(reply) = self.dedup.begin(token, queued.reply) else {
             return;
@@ -313,6 +323,20 @@ impl Actor {
             }
         }
         self.queued_bytes = 0;
+        self.lookups.fail_all(failure);
+    }
+
+    /// Only a leader knows all that is stored of a call, and only when no append of the call is pending.
+    fn answer_lookups(&mut self) {
+        self.lookups.answer(|call| {
+            let call = Some(call);
+            let is_queued = |it: &Queued| matches!(it, Queued::Append(it) if it.call() == call);
+            let is_proposed = |it: &InFlight| match &it.waiting {
+                Waiting::Appends { appends, .. } => appends.iter().any(|it| it.call == call),
+                Waiting::Control { .. } => false,
+            };
+            self.queue.iter().any(is_queued) || self.in_flight.iter().any(is_proposed)
+        });
     }
 
     /// Returns the next action, until there is none.
@@ -326,7 +350,7 @@ impl Actor {
         if let Some(action) = self.pending_action.take() {
             return Some(action);
         }
-        if self.queue.is_empty() {
+        if self.queue.is_empty() && !self.lookups.is_waiting() {
             return None;
         }
         match &self.group_status {
@@ -336,7 +360,11 @@ impl Actor {
                 self.fail_all(&Failure::Gone);
                 None
             }
-            GroupStatus::Leading(_) => self.propose(context),
+            GroupStatus::Leading(_) => {
+                let action = self.propose(context);
+                self.answer_lookups();
+                action
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Packs several appends into one log entry.
 
 use anabranch_domain::ShardUid;
-use anabranch_domain::shard_state::AppendToken;
+use anabranch_domain::shard_state::{AppendToken, CallId};
 use anabranch_shard_api::Append;
 use anabranch_store::entry::{BatchBuilder, EntryBuilder, EntryPosition, PAYLOAD_BYTES_MAX};
 use bytestring::ByteString;
@@ -17,6 +17,7 @@ pub(crate) struct BatchedAppend {
     /// Index of the append's first record in the entry.
     pub first_record: u32,
     pub token: Option<AppendToken>,
+    pub call: Option<CallId>,
     pub reply: AppendReply,
     /// Held until the caller has a reply.
     _permit: Permit,
@@ -78,8 +79,14 @@ impl Batcher {
         let mut batched = Vec::with_capacity(self.appends.len());
         for queued in self.appends {
             let first_record = batch.record_count();
-            if let Some(token) = queued.append.token {
-                batch.begin_append(token);
+            match (queued.append.token, &queued.append.call) {
+                (Some(token), Some(part)) => {
+                    let records = queued.append.records.len();
+                    assert_eq!(part.indexes.len(), records, "one index for each record");
+                    batch.begin_append_of_call(token, part.attempt.call, &part.indexes);
+                }
+                (Some(token), None) => batch.begin_append(token),
+                (None, _) => {}
             }
             for record in &queued.append.records {
                 let pushed = batch.push(record);
@@ -88,6 +95,7 @@ impl Batcher {
             batched.push(BatchedAppend {
                 first_record,
                 token: queued.append.token,
+                call: queued.call(),
                 reply: queued.reply,
                 _permit: queued.permit,
             });

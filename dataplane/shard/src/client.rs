@@ -7,10 +7,12 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
+use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, LoadPeriod, Resolution, ShardUid, Timestamp};
 use anabranch_shard_api::{
-    Append, AppendResult, Attempt, Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader,
-    ReplicaSelector, Resume, ServerProblem, ShardClient, ShardRef, Unread,
+    Append, AppendError, AppendResult, Attempt, CallAttempt, Freshness, ReadBatch, ReadError,
+    ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient, ShardRef,
+    Unread,
 };
 use anabranch_store::Reserve;
 use tokio::time::Instant;
@@ -27,6 +29,16 @@ impl ShardClient for ServedShards {
         attempt: Attempt,
     ) -> AppendResult {
         Self::append(self, ShardRef::of(stream, shard), append, attempt).await
+    }
+
+    async fn find_call(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        attempt: CallAttempt,
+    ) -> Result<Vec<StoredRun>, AppendError> {
+        let handle = self.handle(ShardRef::of(stream, shard));
+        handle.find_call(attempt).await
     }
 
     async fn read(

@@ -1,18 +1,25 @@
 //! All events that a shard's actor handles, and all actions that it requests.
 
+use anabranch_domain::shard_state::CallId;
 use anabranch_domain::{ShardId, Timestamp};
 use anabranch_raft::{LeaderState, Outcome};
-use anabranch_shard_api::Append;
+use anabranch_shard_api::{Append, CallAttempt};
 use anabranch_store::LogError;
 use anabranch_store::entry::EntryBuilder;
 
 use crate::admission::Permit;
+use crate::call_lookups::LookupReply;
 use crate::error::Failure;
 use crate::reply::{AppendReply, ControlReply};
 
 #[derive(Debug)]
 pub(crate) enum Event {
     Append(QueuedAppend),
+    /// A retry wants to know what earlier attempts of its call have stored.
+    Lookup {
+        attempt: CallAttempt,
+        reply: LookupReply,
+    },
     /// Close or activate the shard.
     Control {
         command: Control,
@@ -44,6 +51,12 @@ pub(crate) struct QueuedAppend {
     pub first_ordinal: Option<u64>,
     pub permit: Permit,
     pub reply: AppendReply,
+}
+
+impl QueuedAppend {
+    pub(crate) fn call(&self) -> Option<CallId> {
+        self.append.call.as_ref().map(|part| part.attempt.call)
+    }
 }
 
 /// Opens or closes a shard.

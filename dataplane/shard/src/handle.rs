@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
+use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, ReplicaId, ShardId, ShardUid, Timestamp};
 use anabranch_raft::{Group, Journal, RepairAttempts};
 use anabranch_shard_api::{
-    Append, AppendError, Appended, ReadBatch, ReadError, ReadFrom, ReadLimits, Resume,
+    Append, AppendError, Appended, CallAttempt, ReadBatch, ReadError, ReadFrom, ReadLimits, Resume,
     ShardSummary, Unread,
 };
 use anabranch_store::LogError;
@@ -35,6 +36,7 @@ pub struct ShardHandle {
     actor: Mutex<Actor>,
     /// As [`Actor::is_batching`], without its lock.
     is_batching: AtomicBool,
+    has_load_failed: AtomicBool,
     expiry: Expiry,
     shared: Arc<Shared>,
 }
@@ -48,6 +50,7 @@ impl ShardHandle {
             inbox: Mutex::default(),
             actor: Mutex::new(Actor::new(uid, shared.limits)),
             is_batching: AtomicBool::new(false),
+            has_load_failed: AtomicBool::new(false),
             expiry: Expiry::default(),
             shared,
         })
@@ -103,6 +106,26 @@ impl ShardHandle {
         result
             .await
             .unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))
+    }
+
+    /// The records that earlier attempts of a call have stored. Waits for their pending appends, and rejects later ones.
+    pub async fn find_call(
+        self: &Arc<Self>,
+        attempt: CallAttempt,
+    ) -> Result<Vec<StoredRun>, AppendError> {
+        let (reply, result) = Reply::channel();
+        self.post(Event::Lookup { attempt, reply });
+        let answered = result.await;
+        answered.unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))?;
+        // A deposed leader would miss what its successor has stored.
+        match self.group.read_index().confirm().await {
+            Ok(()) => {}
+            Err(LogError::NotLeader { leader }) => return Err(AppendError::NotLeader { leader }),
+            Err(error) => return Err(AppendError::Unavailable(error.to_string())),
+        }
+        let (journal, now) = (self.group.journal(), self.shared.clock.now());
+        let found = journal.with_shard(|shard| shard.recent.calls.find(attempt.call, now));
+        found.ok_or_else(|| Failure::OutcomeUnknown.into())
     }
 
     /// Closes the shard: no record follows. Idempotent.
@@ -260,7 +283,15 @@ impl ShardHandle {
 
     pub async fn load(&self) -> Result<(), LogError> {
         let loaded = self.group.journal().load().await;
-        loaded.inspect_err(|error| self.shared.faults.note_failed_start(self.uid(), error))
+        loaded.inspect_err(|error| {
+            self.has_load_failed.store(true, Ordering::Relaxed);
+            self.shared.faults.note_failed_start(self.uid(), error);
+        })
+    }
+
+    /// Whether [`Self::load`] has ever failed.
+    pub(crate) fn has_load_failed(&self) -> bool {
+        self.has_load_failed.load(Ordering::Relaxed)
     }
 
     pub fn journal(&self) -> &Arc<Journal> {

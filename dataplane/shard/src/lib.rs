@@ -12,6 +12,7 @@ mod actor;
 mod admission;
 mod backoff;
 mod batcher;
+mod call_lookups;
 mod catalog_copy;
 mod client;
 mod error;
@@ -44,6 +45,8 @@ mod throttles;
 mod trim;
 mod tuning;
 
+#[cfg(test)]
+mod call_lookups_test;
 #[cfg(test)]
 mod failover_test;
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use anabranch_domain::load_meter::Read;
-use anabranch_domain::{HighWatermark, Record, ShardPhase, ShardUid};
+use anabranch_domain::{HighWatermark, Record, ShardPhase, ShardUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_shard_api::{
     Append, AppendError, AppendResult, Appended, Attempt, Freshness, ReadBatch, ReadError,
@@ -52,7 +52,7 @@ impl ServedShards {
         mut append: Append,
         attempt: Attempt,
     ) -> AppendResult {
-        let throttled = self.throttle(shard_ref, &mut append.records, attempt);
+        let throttled = self.throttle(shard_ref, &mut append, attempt);
         if append.records.is_empty() {
             return AppendResult {
                 throttled,
@@ -105,7 +105,7 @@ impl ServedShards {
     pub(crate) fn throttle(
         &self,
         shard_ref: ShardRef<'_>,
-        records: &mut Vec<Record>,
+        append: &mut Append,
         attempt: Attempt,
     ) -> Vec<usize> {
         // Puts for the children of a closed shard come here again and again until the reshard is complete.
@@ -113,7 +113,7 @@ impl ServedShards {
         if attempt == Attempt::Repeated || is_closed(&handle) {
             return Vec::new();
         }
-        let now = self.clock.now();
+        let (records, now) = (&append.records, self.clock.now());
         self.sketches
             .offer(shard_ref.uid, shard_ref.range, records, now);
         let limiters = self.throttles.of(shard_ref.uid, now);
@@ -134,6 +134,12 @@ impl ServedShards {
         }
         let limits = limiters.limits;
         drop(limiters);
+        // Throttled, the call would be retried and taken for the other one. Stored, it shows that the ID is reused.
+        if let Some(&first) = throttled.first()
+            && is_second_call_of_id(&handle, append, first, now)
+        {
+            throttled.clear();
+        }
         let is_admitted = |index: usize| throttled.binary_search(&index).is_err();
         // A follower redirects the records, and the leader counts them.
         if may_lead(&handle) {
@@ -144,8 +150,7 @@ impl ServedShards {
             });
         }
         if !throttled.is_empty() {
-            let mut indexes = 0..;
-            records.retain(|_| indexes.next().is_some_and(is_admitted));
+            append.remove(&throttled);
             let counters = self
                 .metrics
                 .of(shard_ref.uid, shard_ref.stream, shard_ref.id);
@@ -347,6 +352,26 @@ impl ServedShards {
         self.sketches.remove_deleted(deleted);
         self.histories.remove_deleted(deleted);
     }
+}
+
+/// Whether `append` is a first attempt, and exactly one other call with its ID has stored its `record`.
+fn is_second_call_of_id(
+    handle: &ShardHandle,
+    append: &Append,
+    record: usize,
+    now: Timestamp,
+) -> bool {
+    let Some(part) = append.call.as_ref().filter(|it| it.attempt.number == 1) else {
+        return false;
+    };
+    let journal = handle.journal();
+    let found = journal.with_shard(|shard| shard.recent.calls.find(part.attempt.call, now));
+    let runs = found.into_iter().flatten().map(|stored| stored.run);
+    let copies = runs.filter(|run| {
+        let offset = part.indexes[record].checked_sub(run.first_index);
+        offset.is_some_and(|offset| offset < run.count)
+    });
+    copies.count() == 1
 }
 
 fn is_closed(handle: &ShardHandle) -> bool {

@@ -268,6 +268,7 @@ impl Cluster {
         let append = Append {
             records: records.collect(),
             token: Some(AppendToken::from_bits(token)),
+            call: None,
             encryption_key: None,
         };
         self.shards
@@ -398,6 +399,7 @@ fn keyed(records: &[(&'static str, &str)], token: u128) -> Append {
     Append {
         records: records.collect(),
         token: Some(AppendToken::from_bits(token)),
+        call: None,
         encryption_key: None,
     }
 }

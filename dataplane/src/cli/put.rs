@@ -38,7 +38,7 @@ const LINGER: Duration = Duration::from_millis(50);
 ///
 /// With DATA, writes one record and prints its shard and sequence number. Otherwise reads standard input, or a file
 /// with --file, and writes each line as one record in batches with PutRecords. Throttled records and failed calls are
-/// retried. Delivery is at least once, as with every AWS SDK: if a response is lost, the retry may write a record twice.
+/// retried. Delivery is at least once: if a response is lost, the retry may write a record twice.
 ///
 /// The records of a partition key keep their order. At a record that cannot be written, the command stops and names the
 /// lines that are not written.

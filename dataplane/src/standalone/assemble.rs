@@ -151,6 +151,7 @@ pub(super) async fn assemble_on(
         shards: Arc::clone(&served) as Arc<dyn ShardClient>,
         states: states as Arc<dyn StateClient>,
         lags: anabranch_consumers::LagCache::default(),
+        invocation_ids: anabranch_gateway::InvocationIds::default(),
         offers_tables: options.tables.are_on,
         calls: limits::call_rates(&options.limits),
         put_time_limit: PUT_TIME_LIMIT,

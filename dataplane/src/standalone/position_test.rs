@@ -32,7 +32,7 @@ async fn call(components: &Components, action: Action, input: &Value) -> Result<
     let services = &components.services;
     let caller = Caller::root(services.snapshot().account.id);
     let request = decode(action, Codec::Json, &input.to_string().into()).unwrap();
-    let answer = dispatch(services, &caller, Codec::Json, request).await;
+    let answer = dispatch(services, &caller, Codec::Json, request, None).await;
     match answer.map_err(|error| error.kind)? {
         OperationOutput::Body(body) => Ok(serde_json::from_slice(&body).unwrap_or_default()),
         OperationOutput::EventStream(_) => panic!("{action} answers with events"),

@@ -79,6 +79,7 @@ impl StateLog for ShardLog {
         let append = Append {
             records,
             token: None,
+            call: None,
             encryption_key: self.encryption_key().clone(),
         };
         let appended = self.shard.append_at(first_ordinal, append).await?;

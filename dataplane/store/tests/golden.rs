@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::shard_state::{AppendToken, TokenOfAppend};
+use anabranch_domain::shard_state::{AppendToken, CallId, CallRun, RunOfEntry, TokenOfAppend};
 use anabranch_domain::{HashKey, Record, ShardId, ShardPhase, ShardUid, StreamUid, Timestamp};
 use anabranch_store::Family;
 use anabranch_store::entry::{
@@ -101,6 +101,32 @@ fn assert_decodes_to_records(bytes: &Bytes) {
         data: &record.data,
     });
     assert_eq!(found, expected);
+}
+
+#[test]
+fn an_entry_with_marks_of_a_call() {
+    let call = CallId(*b"0123456789abcdef");
+    let [first, second, third] = records();
+    let mut builder = BatchBuilder::plain(0);
+    builder.begin_append(AppendToken::from_bits(7));
+    builder.push(&first).expect("fits");
+    builder.begin_append_of_call(AppendToken::from_bits(8), call, &[2, CallRun::INDEX_MAX]);
+    builder.push(&second).expect("fits");
+    builder.push(&third).expect("fits");
+    let bytes = builder.finish(SHARD, ENTRY_POSITION).place(SHARD, POSITION);
+    let bytes = unchanged("entry-append-marks", &bytes);
+    assert_decodes_to_records(&bytes);
+    let entry = Entry::decode(KEY, &bytes).expect("decodes");
+    let run = |first_index, first_record| RunOfEntry {
+        call,
+        run: CallRun {
+            first_index,
+            count: 1,
+        },
+        first_record,
+    };
+    let found: Vec<_> = tokens(&entry).expect("tokens").runs().collect();
+    assert_eq!(found, [run(2, 1), run(CallRun::INDEX_MAX, 2)]);
 }
 
 #[test]

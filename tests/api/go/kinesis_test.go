@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -73,6 +75,32 @@ func readAll(t *testing.T, client *kinesis.Client, stream, shard string) []types
 		position = page.NextShardIterator
 	}
 	return records
+}
+
+// lossyClient loses its first response.
+type lossyClient struct{ requests int }
+
+func (c *lossyClient) Do(request *http.Request) (*http.Response, error) {
+	response, err := http.DefaultClient.Do(request)
+	if c.requests++; c.requests > 1 || err != nil {
+		return response, err
+	}
+	response.Body.Close()
+	return nil, &net.OpError{Op: "read", Err: syscall.ECONNRESET}
+}
+
+func TestARetryStoresNothingTwice(t *testing.T) {
+	client, lossy := newClient(), &lossyClient{}
+	stream := newStream(t, client, 1)
+	input := &kinesis.PutRecordInput{StreamName: &stream, PartitionKey: aws.String("a"), Data: []byte("once")}
+	put, err := client.PutRecord(context.Background(), input, func(o *kinesis.Options) { o.HTTPClient = lossy })
+	if err != nil {
+		t.Fatal(err)
+	}
+	records := readAll(t, client, stream, shard0)
+	if lossy.requests != 2 || len(records) != 1 || *records[0].SequenceNumber != *put.SequenceNumber {
+		t.Fatalf("%d requests stored %d records", lossy.requests, len(records))
+	}
 }
 
 func TestRecordsComeBackAsTheyWerePut(t *testing.T) {

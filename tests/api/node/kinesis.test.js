@@ -156,3 +156,20 @@ test("a subscription pushes records until its shard ends", { timeout: 60_000 }, 
   assert.deepEqual(pushed.slice(0, -1), expected);
   assert.deepEqual(children.map((child) => child.ShardId), ["shardId-000000000002", "shardId-000000000003"]);
 });
+
+test("a retry stores nothing twice", async () => {
+  const retrying = new KinesisClient({ endpoint: process.env.ANABRANCH_ENDPOINT });
+  const numbers = [];
+  const loseFirstResponse = (next) => async (args) => {
+    const result = await next(args);
+    if (numbers.push(result.output.SequenceNumber) > 1) return result;
+    throw Object.assign(new Error("lost"), { code: "ECONNRESET" });
+  };
+  retrying.middlewareStack.add(loseFirstResponse, { step: "finalizeRequest", priority: "low" });
+  try {
+    const put = await retrying.send(new PutRecordCommand({ StreamName, PartitionKey: "a", Data: Buffer.from("once") }));
+    assert.deepEqual(numbers, [put.SequenceNumber, put.SequenceNumber]);
+  } finally {
+    retrying.destroy();
+  }
+});

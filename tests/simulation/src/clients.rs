@@ -6,12 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::{SequenceNumber, ShardId};
+use anabranch_gateway::Invocation;
+use tokio::time::{Instant, timeout};
 
 use crate::gateway::Gateway;
-use crate::history::{Audit, AuditedShard, HighWatermark, Put, Read};
+use crate::history::{Audit, AuditedShard, HighWatermark, Put, Read, RecordPosition};
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::{Phase, SharedState};
-use crate::trace;
+use crate::{clock, trace};
 
 /// Partition keys of each producer.
 const KEYS: usize = 4;
@@ -42,12 +44,47 @@ pub(crate) async fn produce(
                 (format!("{name}-key-{key}"), format!("{name}/{number}"))
             })
             .collect();
-        put(&state, &gateway, &batch).await;
+        put(&state, &gateway, &batch, &random).await;
         tokio::time::sleep(random.millis(0..=pause_ms_max)).await;
     }
 }
 
-async fn put(state: &SharedState, gateway: &Gateway, batch: &[(String, String)]) {
+/// Calls `PutRecords` like an SDK. Sometimes the response is lost, or the SDK stops waiting for it, and it retries.
+async fn call(
+    state: &SharedState,
+    gateway: &Gateway,
+    batch: &[(String, String)],
+    random: &SeededRandom,
+) -> Vec<Result<RecordPosition, String>> {
+    let id = batch[0].1.as_bytes();
+    let attempt = |attempt| gateway.put(batch, Invocation { id, attempt });
+    if !random.chance_per_mille(150) {
+        return attempt(1).await;
+    }
+    let began = Instant::now();
+    let first = timeout(random.millis(0..=200), attempt(1)).await;
+    tokio::time::sleep(random.millis(0..=500)).await;
+    // Before the retry, because the gateway may crash in it.
+    let data = || batch.iter().map(|(_, data)| data);
+    state.recorder.lock().may_repeat.extend(data().cloned());
+    let second = attempt(2).await;
+    // An unanswered attempt can reach the next leader late, and a retry waits only so long for a closed shard.
+    let was_stored = first.is_ok_and(|answers| answers.iter().all(Result::is_ok));
+    if was_stored && began.elapsed() < Duration::from_secs(5) && !clock::has_jumped() {
+        let mut history = state.recorder.lock();
+        for data in data() {
+            history.may_repeat.remove(data);
+        }
+    }
+    second
+}
+
+async fn put(
+    state: &SharedState,
+    gateway: &Gateway,
+    batch: &[(String, String)],
+    random: &SeededRandom,
+) {
     let invoked = trace::moment();
     let first = {
         let mut history = state.recorder.lock();
@@ -62,7 +99,7 @@ async fn put(state: &SharedState, gateway: &Gateway, batch: &[(String, String)])
         }));
         first
     };
-    let answers = gateway.put(batch).await;
+    let answers = call(state, gateway, batch, random).await;
     let returned = trace::moment();
     let mut history = state.recorder.lock();
     for (offset, answer) in answers.into_iter().enumerate() {

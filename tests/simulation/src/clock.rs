@@ -1,6 +1,6 @@
 //! The clocks of the simulated machines: simulated time, plus skipped days, plus the error of each machine.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use anabranch_domain::Timestamp;
 use anabranch_process::Clock;
@@ -11,8 +11,16 @@ const BEGINNING_MS: i64 = 1_800_000_000_000;
 /// Time skipped on all clocks. Global, because a process runs only one simulation.
 static SKIPPED_MS: AtomicI64 = AtomicI64::new(0);
 
+static HAS_JUMPED: AtomicBool = AtomicBool::new(false);
+
+/// Whether any clock has jumped so far.
+pub(crate) fn has_jumped() -> bool {
+    HAS_JUMPED.load(Ordering::Relaxed)
+}
+
 /// Advances all clocks by `hours` at once.
 pub(crate) fn skip_hours(hours: u32) {
+    HAS_JUMPED.store(true, Ordering::Relaxed);
     SKIPPED_MS.fetch_add(i64::from(hours) * 3_600_000, Ordering::Relaxed);
 }
 
@@ -25,6 +33,7 @@ pub(crate) struct MachineClock {
 impl MachineClock {
     /// Sets the error of this clock. Positive values are ahead.
     pub(crate) fn set_error_ms(&self, error_ms: i64) {
+        HAS_JUMPED.store(true, Ordering::Relaxed);
         self.error_ms.store(error_ms, Ordering::Relaxed);
     }
 }

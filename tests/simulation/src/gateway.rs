@@ -7,7 +7,8 @@ use anabranch_catalog::Catalog;
 use anabranch_domain::access::Caller;
 use anabranch_domain::{PodName, SequenceNumber, ShardId, StreamArn};
 use anabranch_gateway::{
-    CallRates, Metrics, OperationOutput, Services, Subscriptions, dispatch, send_to_tables,
+    CallRates, Invocation, Metrics, OperationOutput, Services, Subscriptions, dispatch,
+    send_to_tables,
 };
 use anabranch_process::Clock;
 use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, StateClient, StateRequest};
@@ -91,6 +92,7 @@ impl Gateway {
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             states: Arc::clone(&shards) as Arc<dyn StateClient>,
             lags: anabranch_consumers::LagCache::default(),
+            invocation_ids: anabranch_gateway::InvocationIds::default(),
             offers_tables: true,
             shards,
             keys: Arc::new(KeyFile::none()),
@@ -121,8 +123,19 @@ impl Gateway {
         })
     }
 
-    async fn answer(&self, request: Request) -> Result<OperationOutput, String> {
-        let answer = dispatch(&self.services, &self.caller, Codec::Cbor, request).await;
+    async fn answer(
+        &self,
+        request: Request,
+        invocation: Option<Invocation<'_>>,
+    ) -> Result<OperationOutput, String> {
+        let answer = dispatch(
+            &self.services,
+            &self.caller,
+            Codec::Cbor,
+            request,
+            invocation,
+        )
+        .await;
         answer.map_err(|error| {
             // The clients send only positions that a gateway has issued.
             if error.kind == ErrorKind::InvalidArgumentException {
@@ -133,7 +146,15 @@ impl Gateway {
     }
 
     async fn ask(&self, request: Request) -> Result<Bytes, String> {
-        match self.answer(request).await? {
+        self.ask_in(request, None).await
+    }
+
+    async fn ask_in(
+        &self,
+        request: Request,
+        invocation: Option<Invocation<'_>>,
+    ) -> Result<Bytes, String> {
+        match self.answer(request, invocation).await? {
             OperationOutput::Body(body) => Ok(body),
             OperationOutput::EventStream(_) => Err("unexpected event stream".to_owned()),
         }
@@ -143,6 +164,7 @@ impl Gateway {
     pub(crate) async fn put(
         &self,
         records: &[(String, String)],
+        invocation: Invocation<'_>,
     ) -> Vec<Result<RecordPosition, String>> {
         let entries = records.iter().map(|(key, data)| PutRecordsRequestEntry {
             partition_key: Some(Text::from(key.as_str())),
@@ -154,10 +176,13 @@ impl Gateway {
             stream_name: Some(STREAM.to_owned()),
             ..PutRecordsInput::default()
         });
-        let answered = self.ask(request).await.and_then(|body| {
-            let output: Result<PutRecordsOutput, _> = decode_response(Codec::Cbor, &body);
-            output.map_err(|error| error.to_string())
-        });
+        let answered = self
+            .ask_in(request, Some(invocation))
+            .await
+            .and_then(|body| {
+                let output: Result<PutRecordsOutput, _> = decode_response(Codec::Cbor, &body);
+                output.map_err(|error| error.to_string())
+            });
         match answered {
             Err(failure) => records.iter().map(|_| Err(failure.clone())).collect(),
             Ok(output) => output
@@ -221,7 +246,7 @@ impl Gateway {
             },
             ..SubscribeToShardInput::default()
         });
-        match self.answer(request).await? {
+        match self.answer(request, None).await? {
             OperationOutput::EventStream(frames) => Ok(Subscription::new(frames)),
             OperationOutput::Body(_) => Err("the response is not an event stream".to_owned()),
         }

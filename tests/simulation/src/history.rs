@@ -73,6 +73,8 @@ pub(crate) struct History {
     pub(crate) counter_reads: Vec<CounterRead>,
     /// Records put before this moment may have expired. 0 if none have.
     pub(crate) expired_before: u64,
+    /// Data of the records whose retry may have stored them again.
+    pub(crate) may_repeat: HashSet<String>,
 }
 
 impl History {

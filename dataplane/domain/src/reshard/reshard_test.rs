@@ -152,6 +152,7 @@ impl Simulation {
             arrival,
             record_count: 1,
             tokens: Vec::new(),
+            runs: Vec::new(),
         };
         let is_appended = log.apply(&append) == Applied::Appended { first_ordinal };
         if is_appended {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::RunOfEntry;
 use crate::{ShardId, Timestamp};
 
 /// Identifies an append. The sender generates the token, and a retry of the same append has the same token.
@@ -39,6 +40,8 @@ pub enum ShardCommand {
         record_count: u32,
         /// The tokens of the combined appends.
         tokens: Vec<TokenOfAppend>,
+        /// The API calls that the records belong to, as far as they are known.
+        runs: Vec<RunOfEntry>,
     },
     /// Closes the shard; `children` take over its hash keys.
     Close {

@@ -6,9 +6,11 @@
 
 mod command;
 mod recent_appends;
+mod recent_calls;
 
 pub use command::{AppendToken, Applied, Refusal, ShardCommand, TokenOfAppend};
 pub use recent_appends::{AppendNumbers, RecentAppends};
+pub use recent_calls::{CallId, CallRun, RecentCalls, RunOfEntry, StoredRun};
 use serde::{Deserialize, Serialize};
 
 use crate::retention::arrival_after;
@@ -84,7 +86,8 @@ impl ShardState {
                 arrival,
                 record_count,
                 tokens,
-            } => self.append(*first_ordinal, *arrival, *record_count, tokens),
+                runs,
+            } => self.append(*first_ordinal, *arrival, *record_count, tokens, runs),
             ShardCommand::Close { epoch, children } => self.close(*epoch, children),
             ShardCommand::Activate { epoch } => self.activate(*epoch),
             ShardCommand::Blank => Applied::Done,
@@ -97,6 +100,7 @@ impl ShardState {
         arrival: Timestamp,
         record_count: u32,
         tokens: &[TokenOfAppend],
+        runs: &[RunOfEntry],
     ) -> Applied {
         match self.phase {
             ShardPhase::Open => {}
@@ -126,6 +130,9 @@ impl ShardState {
                 append.token,
                 first_ordinal + u64::from(append.first_record),
             );
+        }
+        for run in runs {
+            self.recent.calls.insert(arrival, first_ordinal, *run);
         }
         Applied::Appended { first_ordinal }
     }

@@ -9,7 +9,7 @@ use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::time::Duration;
 
-use super::AppendToken;
+use super::{AppendToken, RecentCalls};
 use crate::Timestamp;
 
 #[derive(Clone, Debug, Default)]
@@ -19,6 +19,8 @@ pub struct RecentAppends {
     /// The newest arrival, and the age clock at that time.
     newest: Option<(Timestamp, Duration)>,
     numbers: HashMap<AppendToken, AppendNumbers, BuildHasherDefault<TokenHasher>>,
+    /// The same appends by their API calls, with bounds of their own.
+    pub calls: RecentCalls,
 }
 
 /// The ordinals and the arrival time of an append: the result for a retry.
@@ -92,7 +94,9 @@ impl RecentAppends {
 
 impl PartialEq for RecentAppends {
     fn eq(&self, other: &Self) -> bool {
-        self.arrivals == other.arrivals && self.numbers == other.numbers
+        self.arrivals == other.arrivals
+            && self.numbers == other.numbers
+            && self.calls == other.calls
     }
 }
 

@@ -13,6 +13,7 @@ fn append(first_ordinal: u64, record_count: u32, token: u128) -> ShardCommand {
             token: AppendToken::from_bits(token),
             first_record: 0,
         }],
+        runs: Vec::new(),
     }
 }
 
@@ -68,6 +69,7 @@ fn each_append_of_an_entry_has_its_own_first_ordinal() {
         arrival: Timestamp::EPOCH,
         record_count: 7,
         tokens: vec![token(1, 0), token(2, 4)],
+        runs: Vec::new(),
     });
     let second = AppendNumbers {
         first_ordinal: 4,

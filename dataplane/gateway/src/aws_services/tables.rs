@@ -230,6 +230,7 @@ mod tests {
             states: shards.clone(),
             shards,
             lags: anabranch_consumers::LagCache::default(),
+            invocation_ids: crate::InvocationIds::default(),
             offers_tables: true,
             calls: CallRates::unlimited(),
             put_time_limit: TIME_LIMIT,

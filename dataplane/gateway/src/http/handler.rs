@@ -30,6 +30,7 @@ use crate::http::authenticate::Authenticator;
 use crate::http::body::BodyError;
 use crate::operations;
 use crate::own_operations::{self, OwnOperation};
+use crate::routing::Invocation;
 use crate::services::Services;
 
 /// Handles the requests of all connections.
@@ -100,7 +101,7 @@ impl Gateway {
         let unknown = || ApiError::bare(ErrorKind::UnknownOperationException);
         let action = Action::from_name(operation).ok_or_else(unknown)?;
         let request = decode_within(action, Codec::Json, body, self.bounds)?;
-        match operations::dispatch(&self.services, caller, Codec::Json, request).await? {
+        match operations::dispatch(&self.services, caller, Codec::Json, request, None).await? {
             operations::OperationOutput::Body(body) => Ok(body),
             operations::OperationOutput::EventStream(_) => Err(unknown()),
         }
@@ -186,7 +187,8 @@ impl Gateway {
             .authenticate(Service::Kinesis, parts, body, self.services.now())
             .map_err(|refusal| protocol::signature_refusal(codec, &document, refusal))?;
         let request = decode_within(action, codec, &document, self.bounds)?;
-        operations::dispatch(&self.services, &caller, codec, request).await
+        let invocation = Invocation::of(&parts.headers);
+        operations::dispatch(&self.services, &caller, codec, request, invocation).await
     }
 }
 

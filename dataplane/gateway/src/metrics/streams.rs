@@ -24,6 +24,7 @@ struct Families {
     write_throttled: IntCounterVec,
     read_throttled: IntCounterVec,
     put_failed: IntCounterVec,
+    deduplicated: IntCounterVec,
     iterator_age: HistogramVec,
     fan_out_bytes: IntCounterVec,
     fan_out_records: IntCounterVec,
@@ -46,6 +47,8 @@ pub struct StreamCounters {
     pub read_throttled: IntCounter,
     /// `PutRecords.FailedRecords`: records that failed because of a server error.
     pub put_failed: IntCounter,
+    /// Records of a retry that an earlier attempt had stored.
+    pub deduplicated: IntCounter,
     /// `GetRecords.IteratorAgeMilliseconds`, in seconds.
     pub iterator_age: Histogram,
     /// `SubscribeToShardEvent.Bytes`.
@@ -142,6 +145,10 @@ impl Families {
                 "anabranch_stream_put_failed_records_total",
                 "Records that failed because of a server error (CloudWatch: PutRecords.FailedRecords)",
             )?,
+            deduplicated: counter(
+                "anabranch_stream_deduplicated_records_total",
+                "Records that were not stored again, because an earlier attempt of their call had stored them",
+            )?,
             iterator_age,
             fan_out_bytes: counter(
                 "anabranch_stream_fan_out_bytes_total",
@@ -164,6 +171,7 @@ impl Families {
             write_throttled: of(&self.write_throttled),
             read_throttled: of(&self.read_throttled),
             put_failed: of(&self.put_failed),
+            deduplicated: of(&self.deduplicated),
             iterator_age: self.iterator_age.with_label_values(&[stream]),
             fan_out_bytes: of(&self.fan_out_bytes),
             fan_out_records: of(&self.fan_out_records),
@@ -180,6 +188,7 @@ impl Families {
             &self.write_throttled,
             &self.read_throttled,
             &self.put_failed,
+            &self.deduplicated,
             &self.fan_out_bytes,
             &self.fan_out_records,
         ] {

@@ -14,6 +14,7 @@ use crate::audit::AuditedCall;
 use crate::fanout::EventStream;
 use crate::http::is_read_only;
 use crate::request::{authorize, call_rates};
+use crate::routing::{Invocation, Sender};
 use crate::services::Services;
 
 /// The output of an operation.
@@ -40,6 +41,7 @@ pub async fn dispatch(
     caller: &Caller,
     codec: Codec,
     request: Request,
+    invocation: Option<Invocation<'_>>,
 ) -> Result<OperationOutput, ApiError> {
     let audited = is_audited(request.action()).then(|| {
         let permission = request.action().permission();
@@ -49,7 +51,7 @@ pub async fn dispatch(
             &encode(Codec::Json, &request),
         )
     });
-    let result = execute(services, caller, codec, request).await;
+    let result = execute(services, caller, codec, request, invocation).await;
     if let Some(audited) = audited {
         audited.end(result.as_ref().err());
     }
@@ -81,16 +83,18 @@ async fn execute(
     caller: &Caller,
     codec: Codec,
     request: Request,
+    invocation: Option<Invocation<'_>>,
 ) -> Result<OperationOutput, ApiError> {
     authorize::check(services, caller, &request)?;
     call_rates::admit(services, &request)?;
+    let sender = invocation.map(|invocation| Sender { caller, invocation });
     match request {
         Request::PutRecord(input) => {
-            let output = put_record::execute(services, input).await?;
+            let output = put_record::execute(services, sender, input).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
         Request::PutRecords(input) => {
-            let output = put_records::execute(services, input).await?;
+            let output = put_records::execute(services, sender, input).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
         Request::GetShardIterator(input) => {

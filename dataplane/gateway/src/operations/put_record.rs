@@ -10,11 +10,12 @@ use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 
 use crate::request::put::RecordPlace;
 use crate::request::{addressing, put};
-use crate::routing::{KeyedRecord, Outcome};
+use crate::routing::{KeyedRecord, Outcome, Sender};
 use crate::services::Services;
 
 pub(crate) async fn execute(
     services: &Services,
+    sender: Option<Sender<'_>>,
     input: PutRecordInput,
 ) -> Result<PutRecordOutput, ApiError> {
     let snapshot = services.snapshot();
@@ -25,7 +26,7 @@ pub(crate) async fn execute(
     let record = validate(services, account, &stream, input)?;
     let encryption_key = put::encryption_key(services, &stream)?;
     put::refuse_dry_run(Action::PutRecord, dry_run)?;
-    let mut outcomes = put::store(services, &stream, encryption_key, vec![record]).await?;
+    let mut outcomes = put::store(services, sender, &stream, encryption_key, vec![record]).await?;
     let outcome = outcomes.pop().expect("one record, one outcome");
     create_output(account, &stream, &outcome)
 }

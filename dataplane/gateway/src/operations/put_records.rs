@@ -14,11 +14,12 @@ use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 use crate::request::put::RecordPlace;
 use crate::request::records::NumberTexts;
 use crate::request::{addressing, put};
-use crate::routing::{KeyedRecord, Outcome};
+use crate::routing::{KeyedRecord, Outcome, Sender};
 use crate::services::Services;
 
 pub(crate) async fn execute(
     services: &Services,
+    sender: Option<Sender<'_>>,
     input: PutRecordsInput,
 ) -> Result<PutRecordsOutput, ApiError> {
     let snapshot = services.snapshot();
@@ -28,7 +29,7 @@ pub(crate) async fn execute(
     let records = validate(services, &stream, input)?;
     let encryption_key = put::encryption_key(services, &stream)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;
-    let outcomes = put::store(services, &stream, encryption_key, records).await?;
+    let outcomes = put::store(services, sender, &stream, encryption_key, records).await?;
     Ok(create_output(snapshot.account.id, &stream, &outcomes))
 }
 

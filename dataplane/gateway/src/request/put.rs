@@ -11,7 +11,7 @@ use bytestring::ByteString;
 
 use crate::request::errors::stream_not_found;
 use crate::routing;
-use crate::routing::{DeletedDuringPut, KeyedRecord, Outcome};
+use crate::routing::{DeletedDuringPut, KeyedRecord, Outcome, Sender};
 use crate::services::Services;
 
 /// Position of a record in its request, for error messages.
@@ -147,11 +147,12 @@ pub(crate) fn throttled(account: AccountId, stream: &Stream, shard: ShardId) -> 
 /// Writes `records` to `stream`. Returns the AWS error if the stream is deleted in the meantime.
 pub(crate) async fn store(
     services: &Services,
+    sender: Option<Sender<'_>>,
     stream: &Arc<Stream>,
     encryption_key: Option<Arc<RecordKey>>,
     records: Vec<KeyedRecord>,
 ) -> Result<Vec<Outcome>, ApiError> {
-    let outcomes = routing::put(services, stream, encryption_key, records).await;
+    let outcomes = routing::put(services, sender, stream, encryption_key, records).await;
     outcomes.map_err(|DeletedDuringPut| {
         let account = services.snapshot().account.id;
         stream_not_found(stream.name.as_str(), account.as_str())

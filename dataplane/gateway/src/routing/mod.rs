@@ -5,20 +5,29 @@
 //! retry sends the same token, and the shard returns the sequence numbers of the first attempt.
 //!
 //! Invariant: once a record fails, the later records of its partition key in the same put fail too.
+//!
+//! If an SDK retries the put, each attempt first looks up what the earlier ones have stored.
 
+mod earlier_attempts;
+mod invocation;
 mod key_order;
 mod put_tracker;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::shard_state::AppendToken;
-use anabranch_domain::{SequenceNumber, ShardId};
-use anabranch_shard_api::{Append, AppendError, AppendResult, Appended, Attempt, Retry};
+use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
+use anabranch_shard_api::calls::remove_at;
+use anabranch_shard_api::{
+    Append, AppendError, AppendResult, Appended, Attempt, CallAttempt, CallPart, Retry,
+};
 use anabranch_store::entry::RecordKey;
 use futures_util::future::join_all;
+pub(crate) use invocation::Sender;
+pub use invocation::{Invocation, InvocationIds};
 pub(crate) use put_tracker::{KeyedRecord, Outcome, PutTracker};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
@@ -34,14 +43,32 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DeletedDuringPut;
 
+/// The attempt of an SDK that a put belongs to.
+#[derive(Debug, Clone, Copy)]
+struct Call {
+    attempt: CallAttempt,
+    began: Instant,
+    /// The same by the clock, for other pods.
+    received: Timestamp,
+}
+
 /// Writes `records` to the shards of `stream`. Waits for a running reshard, at most for the put time limit.
 pub(crate) async fn put(
     services: &Services,
+    sender: Option<Sender<'_>>,
     stream: &Arc<Stream>,
     encryption_key: Option<Arc<RecordKey>>,
-    records: Vec<KeyedRecord>,
+    mut records: Vec<KeyedRecord>,
 ) -> Result<Vec<Outcome>, DeletedDuringPut> {
-    let deadline = Instant::now() + services.put_time_limit;
+    let began = Instant::now();
+    let deadline = began + services.put_time_limit;
+    let call = sender
+        .and_then(|it| services.invocation_ids.identify(it, stream, &mut records))
+        .map(|attempt| Call {
+            attempt,
+            began,
+            received: services.now(),
+        });
     let predecessors = key_order::predecessors(stream, &records);
     let mut tracker = PutTracker::new(records, predecessors, encryption_key);
     let mut unclear = Vec::new();
@@ -51,7 +78,7 @@ pub(crate) async fn put(
         // Subscribe before the attempt, so that a catalog change during the attempt ends the pause.
         let mut changes = services.catalog.subscribe();
         let decided = tracker.decided();
-        unclear = attempt(services, &stream, &mut tracker, unclear).await;
+        unclear = attempt(services, &stream, call, &mut tracker, unclear).await;
         let is_done = tracker.is_done() && unclear.is_empty();
         if is_done || Instant::now() >= deadline {
             return Ok(tracker.finish());
@@ -73,6 +100,9 @@ pub(crate) async fn put(
 struct Group {
     shard: Arc<Shard>,
     places: Vec<usize>,
+    call: Option<Call>,
+    /// With a call: for each of `places`, how many earlier records of the put are in the shard's range.
+    indexes: Vec<u16>,
     /// Identical in all attempts, so that the shard appends the records only once.
     token: AppendToken,
     /// A repeated attempt does not count towards the limits of the shard again.
@@ -84,10 +114,16 @@ struct Group {
 async fn attempt(
     services: &Services,
     stream: &Stream,
+    call: Option<Call>,
     tracker: &mut PutTracker,
     mut groups: Vec<Group>,
 ) -> Vec<Group> {
-    groups.append(&mut group(services, stream, tracker));
+    // A first attempt is always stored, whatever its ID. Boxed, so that its future stays small.
+    let held = match call.filter(|call| call.attempt.number > 1) {
+        Some(call) => Box::pin(earlier_attempts::look_up(services, stream, call, tracker)).await,
+        None => BTreeSet::new(),
+    };
+    groups.append(&mut group(services, stream, call, &held, tracker));
     let results = match groups.as_slice() {
         // The usual case of `PutRecord`: a single group needs no `join_all`.
         [group] => vec![append(services, stream, group, tracker).await],
@@ -120,24 +156,49 @@ async fn attempt(
     unclear
 }
 
-/// Groups the pending records by shard.
-fn group(services: &Services, stream: &Stream, tracker: &mut PutTracker) -> Vec<Group> {
-    let mut by_shard: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
-    for place in tracker.take_pending() {
-        let Some(shard) = stream.open_shards.shard_of(tracker.record(place).hash_key) else {
-            tracker.put_back([place]);
+/// The records of a put in the range of one shard.
+#[derive(Default)]
+struct Share {
+    /// Including those that are not pending.
+    count: u16,
+    places: Vec<usize>,
+    indexes: Vec<u16>,
+}
+
+/// Groups the pending records by shard. Those of the `held` shards stay pending.
+fn group(
+    services: &Services,
+    stream: &Stream,
+    call: Option<Call>,
+    held: &BTreeSet<ShardId>,
+    tracker: &mut PutTracker,
+) -> Vec<Group> {
+    let mut by_shard: BTreeMap<ShardId, Share> = BTreeMap::new();
+    let mut pending = tracker.take_pending().into_iter().peekable();
+    let mut later = Vec::new();
+    for place in 0..tracker.record_count() {
+        let is_pending = pending.next_if_eq(&place).is_some();
+        let shard = stream.open_shards.shard_of(tracker.record(place).hash_key);
+        let Some(shard) = shard.filter(|shard| !held.contains(shard)) else {
+            later.extend(is_pending.then_some(place));
             continue;
         };
-        let earlier = by_shard.get(&shard).map_or(&[][..], Vec::as_slice);
-        if tracker.take_turn(place, earlier) {
-            by_shard.entry(shard).or_default().push(place);
+        let share = by_shard.entry(shard).or_default();
+        if is_pending && tracker.take_turn(place, &share.places) {
+            share.places.push(place);
+            share.indexes.extend(call.map(|_| share.count));
         }
+        share.count = share.count.saturating_add(1);
     }
-    let groups = by_shard.into_iter().filter_map(|(id, places)| {
+    tracker.put_back(later);
+    by_shard.retain(|_, share| !share.places.is_empty());
+    let groups = by_shard.into_iter().filter_map(|(id, share)| {
         let shard = Arc::clone(stream.shards.get(&id)?);
         Some(Group {
             shard,
-            places,
+            places: share.places,
+            call,
+            indexes: share.indexes,
             token: AppendToken::from_bits(services.entropy.random_u128()),
             attempt: Attempt::First,
         })
@@ -160,13 +221,8 @@ fn set_throttled(
         let shard = group.shard.id;
         tracker.set_outcome(group.places[place], Outcome::Throttled { shard });
     }
-    let mut refused = throttled.iter().copied().peekable();
-    let mut place = 0;
-    group.places.retain(|_| {
-        let is_refused = refused.next_if_eq(&place).is_some();
-        place += 1;
-        !is_refused
-    });
+    remove_at(&mut group.places, throttled);
+    remove_at(&mut group.indexes, throttled);
     let of_stream = services.metrics.streams.of(&stream.name);
     of_stream.write_throttled.inc_by(throttled.len() as u64);
 }
@@ -182,6 +238,11 @@ async fn append(
     let append = Append {
         records: records.collect(),
         token: Some(group.token),
+        call: group.call.map(|call| CallPart {
+            attempt: call.attempt,
+            indexes: group.indexes.clone(),
+            received: call.received,
+        }),
         encryption_key: tracker.encryption_key(),
     };
     let shards = &services.shards;

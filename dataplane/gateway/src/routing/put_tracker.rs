@@ -89,6 +89,15 @@ impl PutTracker {
         false
     }
 
+    /// Ascending.
+    pub(crate) fn pending(&self) -> &[usize] {
+        &self.pending
+    }
+
+    pub(crate) fn record_count(&self) -> usize {
+        self.records.len()
+    }
+
     pub(crate) fn has_waiting(&self) -> bool {
         self.has_waiting
     }

@@ -7,7 +7,9 @@ use anabranch_net::rpc_stream::respond_to;
 use anabranch_shard_api::proto::append_call_result::Outcome as CallOutcome;
 use anabranch_shard_api::proto::append_response::Outcome;
 use anabranch_shard_api::proto::refused::Reason;
-use anabranch_shard_api::{Append, Attempt, KeyFile, Malformed, messages, proto as pb, refused};
+use anabranch_shard_api::{
+    Append, Attempt, KeyFile, Malformed, calls, messages, proto as pb, refused,
+};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -44,7 +46,7 @@ impl AppendService {
             Err(request_error) => return Ok(refusal(request_error.into_refused()?)),
         };
         let (served, shard_ref) = (&self.served, shard_ref.borrowed());
-        let throttled = served.throttle(shard_ref, &mut append.records, attempt);
+        let throttled = served.throttle(shard_ref, &mut append, attempt);
         let outcome = if append.records.is_empty() || (is_all_or_nothing && !throttled.is_empty()) {
             None
         } else {
@@ -65,6 +67,27 @@ impl AppendService {
         })
     }
 
+    /// Returns what earlier attempts of a call have stored. Fails if the request is malformed.
+    pub(super) async fn find_call(
+        &self,
+        request: &pb::FindCallRequest,
+    ) -> Result<pb::FindCallResponse, Status> {
+        let decoded = shard_ref(&self.manifest, request.shard.as_ref())
+            .and_then(|it| Ok((it, calls::attempt_from(request.attempt.as_ref())?)));
+        let found = match decoded {
+            Ok((shard_ref, attempt)) => {
+                let handle = self.served.handle(shard_ref.borrowed());
+                let found = handle.find_call(attempt).await;
+                found.map_err(|error| messages::append_error_to(&error))
+            }
+            Err(request_error) => Err(request_error.into_refused()?),
+        };
+        Ok(pb::FindCallResponse {
+            runs: found.iter().flatten().copied().map(calls::run_to).collect(),
+            refused: found.err(),
+        })
+    }
+
     fn decode_append(&self, request: pb::AppendRequest) -> Result<Append, RequestError> {
         let encryption_key = encryption_key(&self.keys, &request.key_id)?;
         let records = request.records.into_iter().map(messages::record_from);
@@ -72,8 +95,10 @@ impl AppendService {
         if records.is_empty() {
             return Err(Malformed("records").into());
         }
+        let call = request.call.map(|it| calls::part_from(&it, records.len()));
         Ok(Append {
             records,
+            call: call.transpose()?,
             token: Some(messages::token_from(&request.token)?),
             encryption_key,
         })

@@ -197,6 +197,14 @@ impl ShardService for ShardServer {
         Ok(Response::new(results.boxed()))
     }
 
+    async fn find_call(
+        &self,
+        request: Request<pb::FindCallRequest>,
+    ) -> RpcResult<pb::FindCallResponse> {
+        let response = self.append_service().find_call(request.get_ref()).await;
+        response.map(Response::new)
+    }
+
     async fn read(&self, request: Request<pb::ReadRequest>) -> RpcResult<pb::ReadResponse> {
         let request = request.into_inner();
         let limits = messages::limits_from(&request);

@@ -251,7 +251,7 @@ impl Server {
         let services = &self.components.services;
         let caller = Caller::root(services.snapshot().account.id);
         let request = decode(action, Codec::Json, &input.to_string().into()).unwrap();
-        let answer = dispatch(services, &caller, Codec::Json, request);
+        let answer = dispatch(services, &caller, Codec::Json, request, None);
         let answer = timeout(Duration::from_mins(1), answer)
             .await
             .expect("an answer");

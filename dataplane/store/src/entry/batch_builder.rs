@@ -3,20 +3,21 @@
 //! ```text
 //! payload  = records_len u32 ‖ [key fingerprint 16 ‖ salt 16] ‖ records (records_len, with the tag 16 if encrypted) ‖ tokens
 //! record   = key_len u16 ‖ flags u8 ‖ data_len u32 ‖ [explicit hash key 16] ‖ partition key ‖ data
-//! token    = token 16 ‖ first record u32
+//! token    = token 16 ‖ first record u32 ‖ marks
 //! ```
 //!
 //! Tokens follow the records because the last one may arrive with the last record. They are not encrypted, because
-//! replicas need them without having the key. A `key_len` of zero means that the record has no partition key.
+//! replicas need them without having the key. A `key_len` of zero means that the record has no partition key. The
+//! module `call_marks` describes the marks.
 
 use std::sync::Arc;
 
-use anabranch_domain::shard_state::{AppendToken, TokenOfAppend};
+use anabranch_domain::shard_state::{AppendToken, CallId, TokenOfAppend};
 use anabranch_domain::{Record, ShardUid};
 use bytes::{BufMut, BytesMut};
 
 use super::encryption::{KeyFingerprint, SALT_LEN, TAG_LEN, associated_data, random_salt};
-use super::{EntryBuilder, EntryKind, EntryPosition, HEADER_LEN, RecordKey};
+use super::{EntryBuilder, EntryKind, EntryPosition, HEADER_LEN, RecordKey, call_marks};
 
 pub(super) const RECORDS_LEN: usize = 4;
 pub(super) const ENCRYPTION_LEN: usize = KeyFingerprint::LEN + SALT_LEN;
@@ -48,6 +49,7 @@ pub struct BatchFull;
 pub struct BatchBuilder {
     buffer: BytesMut,
     record_count: u32,
+    /// With the marks.
     tokens: Vec<TokenOfAppend>,
     encryption: Option<Arc<RecordKey>>,
 }
@@ -72,7 +74,7 @@ impl BatchBuilder {
                 0
             };
         // Reserve space for a few tokens: a reallocation would copy all records.
-        let mut buffer = BytesMut::with_capacity(front + records_bytes + TAG_LEN + 16 * TOKEN_LEN);
+        let mut buffer = BytesMut::with_capacity(front + records_bytes + TAG_LEN + 32 * TOKEN_LEN);
         buffer.resize(front, 0);
         Self {
             buffer,
@@ -112,6 +114,12 @@ impl BatchBuilder {
             token,
             first_record: self.record_count,
         });
+    }
+
+    /// Like [`Self::begin_append`], for the records of `call` with the ascending `indexes`.
+    pub fn begin_append_of_call(&mut self, token: AppendToken, call: CallId, indexes: &[u16]) {
+        self.begin_append(token);
+        self.tokens.extend(call_marks::encode(token, call, indexes));
     }
 
     pub fn record_count(&self) -> u32 {

@@ -1,14 +1,14 @@
 //! Reads the records of a stored entry without copying them. Every length is checked against the available bytes.
 
 use anabranch_domain::HashKey;
-use anabranch_domain::shard_state::{AppendToken, TokenOfAppend};
+use anabranch_domain::shard_state::{AppendToken, RunOfEntry, TokenOfAppend};
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::batch_builder::{
     ENCRYPTION_LEN, EXPLICIT_HASH_KEY, RECORD_HEADER_LEN, RECORDS_LEN, TOKEN_LEN,
 };
 use super::encryption::{KeyFingerprint, TAG_LEN, associated_data};
-use super::{Entry, EntryError, EntryFault, EntryKind, KeyRing};
+use super::{Entry, EntryError, EntryFault, EntryKind, KeyRing, call_marks};
 use crate::keys::LogKey;
 
 /// The decrypted records of one entry.
@@ -84,6 +84,17 @@ impl Iterator for Tokens {
     type Item = TokenOfAppend;
 
     fn next(&mut self) -> Option<TokenOfAppend> {
+        std::iter::from_fn(|| self.next_token_or_mark()).find(|it| !call_marks::is_mark(it))
+    }
+}
+
+impl Tokens {
+    /// The API calls that the records belong to.
+    pub fn runs(mut self) -> impl Iterator<Item = RunOfEntry> {
+        call_marks::decode(std::iter::from_fn(move || self.next_token_or_mark()))
+    }
+
+    fn next_token_or_mark(&mut self) -> Option<TokenOfAppend> {
         // `parts` has checked that the length is a multiple of `TOKEN_LEN`.
         if self.rest.len() < TOKEN_LEN {
             return None;

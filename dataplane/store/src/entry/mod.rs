@@ -17,6 +17,7 @@
 
 mod batch_builder;
 mod batch_view;
+mod call_marks;
 mod control;
 mod encryption;
 mod entry_builder;

@@ -1,4 +1,5 @@
-//! Every acknowledged record exists exactly once, with the acknowledged sequence number, until it expires.
+//! Every acknowledged record exists exactly once, with the acknowledged sequence number, until it expires. Only a retry
+//! outside of its guarantee may add a copy.
 
 use crate::history::{Audit, History};
 
@@ -14,6 +15,7 @@ pub(super) fn check(history: &History, audit: &Audit) -> Vec<String> {
             "{} was acknowledged at {position:?} and is lost",
             put.data
         )),
+        Some(found) if history.may_repeat.contains(&put.data) && found.contains(&position) => None,
         Some(found) if *found != [position] => Some(format!(
             "{} was acknowledged at {position:?} and is at {found:?}",
             put.data

@@ -22,7 +22,8 @@ pub(super) fn check(history: &History, audit: &Audit) -> Vec<String> {
         .positions()
         .into_iter()
         // If days pass during a put, its deduplication token may have expired too.
-        .filter(|(data, positions)| positions.len() > 1 && !expired.contains(data));
+        .filter(|(data, positions)| positions.len() > 1 && !expired.contains(data))
+        .filter(|(data, _)| !history.may_repeat.contains(*data));
     wrong.extend(
         twice.map(|(data, positions)| format!("{data} was put once but exists at {positions:?}")),
     );

@@ -17,6 +17,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterAll;
@@ -27,6 +28,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import software.amazon.awssdk.core.SdkBytes;
 import software.amazon.awssdk.core.SdkSystemSetting;
+import software.amazon.awssdk.core.exception.RetryableException;
 import software.amazon.awssdk.core.interceptor.Context;
 import software.amazon.awssdk.core.interceptor.ExecutionAttributes;
 import software.amazon.awssdk.core.interceptor.ExecutionInterceptor;
@@ -89,6 +91,34 @@ class SyncClientTest {
         } finally {
             System.clearProperty(SdkSystemSetting.CBOR_ENABLED.property());
         }
+    }
+
+    @Test
+    void aRetryStoresNothingTwice() {
+        String name = stream(1);
+        AtomicInteger responses = new AtomicInteger();
+        ExecutionInterceptor loseFirstResponse = new ExecutionInterceptor() {
+            @Override
+            public void afterTransmission(Context.AfterTransmission context, ExecutionAttributes attributes) {
+                if (responses.incrementAndGet() == 1) {
+                    throw RetryableException.create("lost");
+                }
+            }
+        };
+        String number;
+        try (KinesisClient lossy = Node.syncBuilder(Node.PLAIN)
+                .overrideConfiguration(settings -> settings.addExecutionInterceptor(loseFirstResponse))
+                .build()) {
+            number = lossy.putRecord(request -> request.streamName(name).partitionKey("a").data(SdkBytes.fromUtf8String("once")))
+                    .sequenceNumber();
+        }
+        assertEquals(2, responses.get());
+        String iterator = kinesis.getShardIterator(request -> request.streamName(name)
+                        .shardId(FIRST_SHARD)
+                        .shardIteratorType(ShardIteratorType.TRIM_HORIZON))
+                .shardIterator();
+        List<Record> records = kinesis.getRecords(request -> request.shardIterator(iterator)).records();
+        assertEquals(List.of(number), records.stream().map(Record::sequenceNumber).toList());
     }
 
     private void roundTrip(URI endpoint, String contentType) {

@@ -1,0 +1,165 @@
+//! Which records of recent API calls a shard has stored, so that the retry of an SDK stores only the others.
+//!
+//! This is an index of the log. No command depends on it, so replicas may know different parts of it.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::AppendNumbers;
+use crate::Timestamp;
+
+/// Identifies a `PutRecord` or `PutRecords` call in all its attempts: a hash of its invocation ID, caller and records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CallId(pub [u8; 16]);
+
+impl CallId {
+    fn fingerprint(self) -> u32 {
+        let [a, b, c, d, ..] = self.0;
+        u32::from_le_bytes([a, b, c, d])
+    }
+}
+
+/// Consecutive records of a call. An index counts only the call's records in the hash key range of the shard. The range never
+/// changes, so an index means the same record in each attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CallRun {
+    pub first_index: u16,
+    pub count: u16,
+}
+
+impl CallRun {
+    /// The stored form has 15 bits for an index.
+    pub const INDEX_MAX: u16 = 0x7fff;
+
+    /// The runs of ascending `indexes`.
+    pub fn of_indexes(indexes: &[u16]) -> impl Iterator<Item = Self> {
+        let runs = indexes.chunk_by(|one, next| one.checked_add(1) == Some(*next));
+        runs.map(|run| Self {
+            first_index: run[0],
+            count: u16::try_from(run.len()).expect("at most INDEX_MAX indexes"),
+        })
+    }
+}
+
+/// A run in a log entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RunOfEntry {
+    pub call: CallId,
+    pub run: CallRun,
+    /// The index of the run's first record in the entry.
+    pub first_record: u32,
+}
+
+/// A run that is applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredRun {
+    pub run: CallRun,
+    pub numbers: AppendNumbers,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecentCalls {
+    /// In the order of the log. No map: every put inserts, and only retries search.
+    runs: VecDeque<(CallId, StoredRun)>,
+    /// One for each of `runs`. Most searches find nothing, and read only these.
+    fingerprints: VecDeque<u32>,
+}
+
+impl RecentCalls {
+    /// Twice the read timeout of boto3, the longest default of an SDK.
+    pub const AGE_MAX: Duration = Duration::from_mins(2);
+    /// 32 s of a shard's 1,000 appends per second, in 1.4 MB.
+    pub const COUNT_MAX: usize = 32_768;
+    /// Bounds a result if many calls have one ID. A call of 500 records has fewer runs.
+    const FOUND_MAX: usize = 1_024;
+
+    /// Adds a run of the entry whose first record has `first_ordinal`.
+    pub fn insert(&mut self, arrival: Timestamp, first_ordinal: u64, of_entry: RunOfEntry) {
+        let oldest = arrival.minus(Self::AGE_MAX);
+        while let Some((_, front)) = self.runs.front()
+            && (front.numbers.arrival < oldest || self.runs.len() >= Self::COUNT_MAX)
+        {
+            self.runs.pop_front();
+            self.fingerprints.pop_front();
+        }
+        if self.runs.capacity() > 64.max(4 * self.runs.len()) {
+            self.runs.shrink_to(2 * self.runs.len());
+            self.fingerprints.shrink_to(2 * self.runs.len());
+        }
+        let numbers = AppendNumbers {
+            first_ordinal: first_ordinal + u64::from(of_entry.first_record),
+            arrival,
+        };
+        let RunOfEntry { call, run, .. } = of_entry;
+        self.runs.push_back((call, StoredRun { run, numbers }));
+        self.fingerprints.push_back(call.fingerprint());
+    }
+
+    /// The runs of `call` that are at most [`Self::AGE_MAX`] old.
+    pub fn find(&self, call: CallId, now: Timestamp) -> Vec<StoredRun> {
+        if !self.fingerprints.contains(&call.fingerprint()) {
+            return Vec::new();
+        }
+        let oldest = now.minus(Self::AGE_MAX);
+        let runs = self.runs.iter();
+        runs.filter(|(id, stored)| *id == call && stored.numbers.arrival >= oldest)
+            .map(|(_, stored)| *stored)
+            .take(Self::FOUND_MAX)
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Timestamp = Timestamp::from_secs(1_000);
+
+    fn call(number: usize) -> CallId {
+        CallId((number as u128).to_le_bytes())
+    }
+
+    fn insert(calls: &mut RecentCalls, arrival: Timestamp, call: CallId) {
+        let run = CallRun {
+            first_index: 0,
+            count: 1,
+        };
+        let of_entry = RunOfEntry {
+            call,
+            run,
+            first_record: 3,
+        };
+        calls.insert(arrival, 10, of_entry);
+    }
+
+    #[test]
+    fn indexes_form_runs() {
+        let runs = CallRun::of_indexes(&[0, 1, 2, 4, 7, 8]);
+        let runs: Vec<_> = runs.map(|run| (run.first_index, run.count)).collect();
+        assert_eq!(runs, [(0, 3), (4, 1), (7, 2)]);
+    }
+
+    #[test]
+    fn a_call_is_found_by_its_whole_id_until_it_is_too_old() {
+        let mut calls = RecentCalls::default();
+        insert(&mut calls, NOW, call(1));
+        let last = NOW.plus(RecentCalls::AGE_MAX);
+        assert_eq!(calls.find(call(1), last)[0].numbers.first_ordinal, 13);
+        assert_eq!(calls.find(call(1 + (1 << 40)), NOW), []);
+        assert_eq!(calls.find(call(1), last.plus(Duration::from_millis(1))), []);
+    }
+
+    #[test]
+    fn memory_is_bounded_and_is_freed_after_a_burst() {
+        let mut calls = RecentCalls::default();
+        for number in 0..=RecentCalls::COUNT_MAX {
+            insert(&mut calls, NOW, call(number));
+        }
+        assert_eq!(calls.runs.capacity(), RecentCalls::COUNT_MAX);
+        assert_eq!(calls.find(call(0), NOW), []);
+        assert_eq!(calls.find(call(1), NOW).len(), 1);
+        insert(&mut calls, NOW.plus(RecentCalls::AGE_MAX * 2), call(0));
+        assert!(calls.runs.capacity() <= 64);
+        assert_eq!(calls.fingerprints.len(), 1);
+    }
+}

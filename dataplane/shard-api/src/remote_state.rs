@@ -10,7 +10,7 @@ use crate::proto as pb;
 use crate::proto::execute_response::Outcome;
 use crate::proto::refused::Reason;
 use crate::remote::RemoteShards;
-use crate::responses::describe;
+use crate::responses::{describe, was_not_sent};
 use crate::state::{StateClient, StateError, StateRequest, StateResponse};
 
 /// Timeout of one request. A new leader first reads the state from its log.
@@ -45,6 +45,10 @@ impl StateClient for RemoteShards {
                 Ok(Ok(response)) => response.into_inner().outcome,
                 Ok(Err(status)) => {
                     self.note_leader(shard, &pod, None);
+                    // Until an election ends, the followers name the dead leader.
+                    if was_not_sent(&status) {
+                        return Err(StateError::Unavailable(describe(&status)));
+                    }
                     return Err(StateError::OutcomeUnknown(describe(&status)));
                 }
                 Err(_) => {

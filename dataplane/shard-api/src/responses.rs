@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anabranch_domain::{PodName, Timestamp};
 use tokio::time::timeout;
-use tonic::{Code, Response, Status};
+use tonic::{Code, ConnectError, Response, Status};
 
 use super::{AppendError, AppendResult, messages};
 use crate::proto::refused::Reason;
@@ -166,9 +166,43 @@ pub(crate) fn describe(status: &Status) -> String {
     text
 }
 
+/// Whether the call failed while connecting, so that the pod has seen nothing of it.
+pub(crate) fn was_not_sent(status: &Status) -> bool {
+    std::iter::successors(std::error::Error::source(status), |error| error.source())
+        .any(<dyn std::error::Error>::is::<ConnectError>)
+}
+
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt;
+    use tokio::net::{TcpListener, TcpSocket};
+
     use super::*;
+    use crate::proto::shard_service_client::ShardServiceClient;
+
+    async fn failure_of_call_to(address: std::net::SocketAddr) -> Status {
+        let endpoint = anabranch_net::grpc::endpoint(format!("http://{address}")).unwrap();
+        let mut client = ShardServiceClient::new(endpoint.connect_lazy());
+        let response = client.execute(pb::ExecuteRequest::default()).await;
+        response.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn a_refused_connection_has_sent_nothing_and_a_broken_one_may_have() {
+        let not_listening = TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let refused = failure_of_call_to(not_listening.local_addr().unwrap()).await;
+        assert!(was_not_sent(&refused), "{refused:?}");
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            let (mut connection, _) = listener.accept().await.unwrap();
+            connection.read_exact(&mut [0; 40]).await.unwrap();
+        });
+        let broken = failure_of_call_to(address).await;
+        assert!(!was_not_sent(&broken), "{broken:?}");
+    }
 
     #[test]
     fn failures_of_one_replica_are_retried_on_the_next() {

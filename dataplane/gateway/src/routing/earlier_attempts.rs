@@ -112,7 +112,7 @@ fn outcomes_of(shard: &Shard, runs: &[StoredRun], tracker: &PutTracker) -> Vec<(
 /// Nothing if a record is stored twice: several calls may have this ID, and this one may be none of those that are stored.
 fn unless_overlapping(stored: Vec<(usize, Outcome)>) -> BTreeMap<usize, Outcome> {
     let count = stored.len();
-    let by_place = BTreeMap::from_iter(stored);
+    let by_place: BTreeMap<_, _> = stored.into_iter().collect();
     if by_place.len() == count {
         by_place
     } else {

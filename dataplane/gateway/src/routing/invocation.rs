@@ -80,11 +80,8 @@ impl InvocationIds {
         let mut hasher = XxHash3_128::new();
         write_field(&mut hasher, invocation.id);
         write_field(&mut hasher, caller.user_arn().as_str().as_bytes());
-        let [a, b, c, d, e, f, g, h, ..] = hasher.finish_128().to_be_bytes();
-        if self.is_reused(
-            u64::from_be_bytes([a, b, c, d, e, f, g, h]),
-            invocation.attempt,
-        ) {
+        let of_id = u64::try_from(hasher.finish_128() >> 64).expect("64 bits are left");
+        if self.is_reused(of_id, invocation.attempt) {
             return None;
         }
         // The distribution decides the hash keys, and so what the index of a record means.

@@ -429,8 +429,12 @@ async fn a_catalog_from_the_middle_of_a_split_does_not_renumber_the_records_of_a
             reason: "test".into(),
         };
         process.change(split).await;
-        // It begins, creates two logs, closes one and activates two.
-        let interrupted = crashing_executor(&process, &CrashPlan::new(Crash::Before(6)));
+        // The second change of the catalog finishes the split.
+        let crash_plan = CrashPlan::new(Crash::Before(1));
+        let interrupted = Executor {
+            catalog: Arc::new(CrashingCatalog(process.catalog.clone(), crash_plan)),
+            ..process.executor()
+        };
         assert!(interrupted.run(&name(), STREAM).await.is_err());
         let child = Arc::clone(&process.stream().shards[&shard_id(2)]);
         if has_record {

@@ -64,12 +64,6 @@ pub enum ShardCommand {
 pub enum Applied {
     /// The records were appended and have consecutive ordinals from `first_ordinal` on.
     Appended { first_ordinal: u64 },
-    /// One of the entry's appends had been applied before, so the whole entry has no effect. The leader checks tokens
-    /// before it proposes an entry ([`super::RecentAppends::find`]), so this result means that the check was missed.
-    Duplicate {
-        /// The ordinal of the first record of that append.
-        first_ordinal: u64,
-    },
     /// The command had no effect.
     Refused(Refusal),
     /// A command other than an append was applied, now or before.

@@ -107,16 +107,8 @@ impl ShardState {
             ShardPhase::AwaitingActivation => return Applied::Refused(Refusal::NotActive),
             ShardPhase::Closed => return Applied::Refused(Refusal::Closed),
         }
-        // Check the token before the ordinal: a retry that another leader proposed has a later ordinal, but must still
-        // get its first result.
-        if let Some(numbers) = tokens
-            .iter()
-            .find_map(|append| self.recent.find(append.token))
-        {
-            return Applied::Duplicate {
-                first_ordinal: numbers.first_ordinal,
-            };
-        }
+        // Only the leader checks tokens, before it proposes. A restarted replica knows fewer of them than the others, so a
+        // check here would let replicas disagree about the ordinals.
         if first_ordinal != self.next_ordinal {
             return Applied::Refused(Refusal::StaleOrdinal {
                 expected: self.next_ordinal,

@@ -1,6 +1,6 @@
 //! The tokens of recent appends. If the result of an append was lost, the server's own retry gets the first result
-//! instead of writing the records again. The number and the age of tokens are bounded. Both bounds depend only on the
-//! log, so all replicas drop the same tokens.
+//! instead of writing the records again. The number and the age of tokens are bounded. A replica that starts
+//! reads only the end of its log, so it can know fewer tokens than the others.
 //!
 //! Age is the sum of the time between appends, with at most [`RecentAppends::STEP_MAX`] for each. The leader's clock
 //! may jump by hours, and such a jump must not drop tokens that a gateway still retries.

@@ -50,11 +50,23 @@ fn a_retry_gets_the_ordinals_of_the_first_attempt() {
     let mut state = ShardState::new(ShardPhase::Open);
     let _ = state.apply(&append(0, 3, 1));
     let _ = state.apply(&append(3, 2, 2));
-    assert_eq!(
-        state.apply(&append(5, 3, 1)),
-        Applied::Duplicate { first_ordinal: 0 }
-    );
-    assert_eq!(state.next_ordinal, 5);
+    let first = state.recent.find(AppendToken::from_bits(1));
+    assert_eq!(first.map(|it| it.first_ordinal), Some(0));
+}
+
+#[test]
+fn replicas_that_know_different_tokens_agree_on_the_ordinals() {
+    let mut follower = ShardState::new(ShardPhase::Open);
+    let _ = follower.apply(&append(0, 3, 1));
+    let mut restarted = follower.clone();
+    restarted.recent.clear();
+    for state in [&mut restarted, &mut follower] {
+        assert_eq!(
+            state.apply(&append(3, 3, 1)),
+            Applied::Appended { first_ordinal: 3 }
+        );
+        assert_eq!(state.next_ordinal, 6);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::Timestamp;
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
+    HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, STARTING, StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
@@ -54,6 +54,8 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
         } else if has_worker {
             let level = if health.is_ready {
                 Level::Ok
+            } else if health.state.starts_with(STARTING) {
+                Level::Warning
             } else {
                 Level::Error
             };
@@ -73,6 +75,7 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             rate: health.rate,
             last_error: health.last_error,
             blocked: health.blocked,
+            unmapped: health.unmapped,
         }
     });
     pipes.collect()
@@ -88,6 +91,7 @@ fn unreadable(error: &Unreadable) -> StoredPipeHealth {
         rate: None,
         last_error: None,
         blocked: None,
+        unmapped: None,
     }
 }
 
@@ -117,12 +121,15 @@ mod tests {
             ("lease/c".to_owned(), lease(None)),
             ("health/d".to_owned(), health(true, "running")),
             ("lease/d".to_owned(), lease(Some("crashed"))),
+            ("health/e".to_owned(), health(false, "starting")),
+            ("lease/e".to_owned(), lease(Some("w"))),
         ]);
         let pipes = pipes(&entries, &[], now);
         let states = pipes.iter().map(|it| (it.level, it.is_paused));
         let expected = [
             (Level::Ok, false),
             (Level::Error, true),
+            (Level::Warning, false),
             (Level::Warning, false),
             (Level::Warning, false),
         ];

@@ -227,6 +227,9 @@ pub struct Pipe {
     pub last_error: Option<String>,
     /// The record that the target refuses.
     pub blocked: Option<RecordId>,
+    /// A sentence about the fields that had no column.
+    #[serde(default)]
+    pub unmapped: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@
 //! worker/GROUP/WORKER   when the worker last showed that it runs, in milliseconds since 1970
 //! lease/PIPE            which worker runs the pipe, and where the pipe started
 //! health/PIPE           what the pipe does
+//! share/PIPE/WORKER     what another worker than the owner does in its shards of the pipe
 //! paused/PIPE           whether the pipe was paused by command
 //! skip/PIPE             the sequence number of a record that the pipe gives up by command
 //! position/PIPE/LEASE   the last processed record of a shard
@@ -30,6 +31,7 @@ pub const UPDATE_PIPE: &str = "UpdatePipe";
 pub const WORKERS: &str = "worker/";
 pub const LEASES: &str = "lease/";
 pub const HEALTH: &str = "health/";
+pub const SHARES: &str = "share/";
 pub const PAUSED: &str = "paused/";
 pub const SKIPPED: &str = "skip/";
 pub const FILES: &str = "file/";
@@ -105,7 +107,13 @@ pub struct StoredPipeHealth {
     pub last_error: Option<String>,
     /// The record that the target refuses.
     pub blocked: Option<RecordId>,
+    /// A sentence about the fields that had no column.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unmapped: Option<String>,
 }
+
+/// What [`StoredPipeHealth::state`] begins with until all shards of a pipe are read.
+pub const STARTING: &str = "starting";
 
 /// Replaces the error of a target, which can quote a record.
 const HIDDEN_ERROR: &str = "(`anabranch status` shows the error to those who may read the records)";

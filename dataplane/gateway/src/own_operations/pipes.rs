@@ -8,7 +8,7 @@ use anabranch_shard_api::StateRequest;
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::pipe_state::{
     HEALTH, LEASES, LIST_PIPE_STATE, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries,
-    UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS, WRITE_PIPE_STATE, WritePipeStateInput,
+    SHARES, UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS, WRITE_PIPE_STATE, WritePipeStateInput,
     error_without_content, state_without_content,
 };
 use anabranch_wire::{Action, ApiError, ErrorKind};
@@ -42,7 +42,7 @@ pub(super) async fn state(
     }
     let mut listed: ListPipeStateOutput = parse(&send(services, LIST_PIPE_STATE, body).await?)?;
     for (name, value) in &mut listed.entries {
-        if name.starts_with(HEALTH) {
+        if name.starts_with(HEALTH) || name.starts_with(SHARES) {
             hide_errors(services, caller, value);
         } else if name.starts_with(WINDOWS) {
             // The state of a window is made from records. Its name ends with `ACCOUNT:STREAM:CREATED:SHARD#GENERATION`.
@@ -79,6 +79,10 @@ fn hide_errors(services: &Services, caller: &Caller, health: &mut Value) {
     }
     if let Some(Value::String(error)) = health.get_mut("lastError") {
         *error = error_without_content(error);
+    }
+    // The names of fields come from records.
+    if let Some(health) = health.as_object_mut() {
+        health.remove("unmapped");
     }
 }
 

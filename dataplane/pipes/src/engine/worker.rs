@@ -255,6 +255,7 @@ impl Worker {
                 rate: health.rate,
                 last_error: health.last_error,
                 blocked: health.blocked,
+                unmapped: None,
             };
             let is_changed = self.stored_health.get(name) != Some(&health);
             is_changed.then(|| (name.clone(), health))

@@ -10,4 +10,4 @@ mod parser;
 
 pub(crate) use node::{Kind, Node, write_string};
 pub(crate) use number::Number;
-pub(crate) use parser::{JsonError, Tape};
+pub(crate) use parser::{Document, JsonError, Tape};

@@ -165,7 +165,7 @@ impl PipePreview {
             if let Err(reason) = error.map_or_else(|| self.target.check(&mut record), Err) {
                 let number = checked.len() + 1;
                 return Ok(Preview::Refused(match count {
-                    1 => reason,
+                    1 => reason.into(),
                     _ => format!("user record {number} of {count}: {reason}"),
                 }));
             }

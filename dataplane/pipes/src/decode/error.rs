@@ -39,9 +39,23 @@ pub(crate) enum RecordError {
     TooManyColumns(usize),
     #[error("the value of {field} is too long for the name of a folder")]
     LongPartition { field: String },
+    #[error("the value for the column {column} has a NUL character, which PostgreSQL cannot store")]
+    Nul { column: String },
+    #[error("the key {path} needs a string, a number or a boolean")]
+    NoKey { path: String },
+    #[error("the key must have 1 to {0} bytes")]
+    KeyLength(usize),
+    #[error("the time has no name for an index: {0}")]
+    IndexDate(String),
+    #[error("a message of SNS must be text in UTF-8, and not empty")]
+    NotMessage,
+    #[error(
+        r#"an alert must be a JSON object with labels, such as {{"labels": {{"alertname": "TooHot"}}}}"#
+    )]
+    NotAlert,
 }
 
-/// A target gives the engine its reason as text.
+/// For the status and for dead letters.
 impl From<RecordError> for String {
     fn from(error: RecordError) -> Self {
         error.to_string()

@@ -25,7 +25,7 @@ use flate2::bufread::MultiGzDecoder;
 pub(crate) use parsed::Parsed;
 use split::{DOCUMENTS_MAX, split};
 
-use crate::json::Tape;
+use crate::json::Document;
 
 /// What gzip, and then log events, may make of one user record.
 const DECODED_MIB_MAX: usize = 32;
@@ -57,14 +57,14 @@ impl Decoder {
     }
 
     /// Appends the documents in `data`, or none with an error. A control message of `CloudWatch` Logs has none.
-    pub(crate) fn decode(self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), String> {
+    pub(crate) fn decode(self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
         if self.0 == Decoding::None {
             documents.push(data);
             return Ok(());
         }
         let data = decompress(data.0)?;
         if self.0 == Decoding::Json {
-            return Ok(split(&data, |document| documents.push(Blob(document)))?);
+            return split(&data, |document| documents.push(Blob(document)));
         }
         let mut envelopes = Vec::new();
         split(&data, |envelope| envelopes.push(envelope))?;
@@ -75,8 +75,9 @@ impl Decoder {
     fn log_events(self, envelopes: &[Bytes]) -> Result<Vec<Blob>, RecordError> {
         let (mut documents, mut bytes) = (Vec::new(), 0);
         for data in envelopes {
-            let tape = Tape::parse(data).map_err(|_| RecordError::NotCloudWatchLogs)?;
-            let envelope = tape.root(data);
+            let parsed = Document::parse(data.clone());
+            let parsed = parsed.map_err(|_| RecordError::NotCloudWatchLogs)?;
+            let envelope = parsed.root();
             let shared_fields = cloudwatch::shared_fields(envelope);
             for event in cloudwatch::events(envelope)? {
                 let document = match self.0 {

@@ -5,23 +5,23 @@ use std::sync::OnceLock;
 
 use super::RecordError;
 use crate::batch::UserRecord;
-use crate::json::{JsonError, Kind, Node, Tape};
+use crate::json::{Document, JsonError, Kind, Node};
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Parsed(OnceLock<Result<Tape, JsonError>>);
+pub(crate) struct Parsed(OnceLock<Result<Document, JsonError>>);
 
 impl Parsed {
     pub(crate) fn memory_bytes(&self) -> usize {
-        let tape = self.0.get().and_then(|tape| tape.as_ref().ok());
-        tape.map_or(0, Tape::memory_bytes)
+        let document = self.0.get().and_then(|it| it.as_ref().ok());
+        document.map_or(0, Document::memory_bytes)
     }
 }
 
 impl UserRecord {
     pub(crate) fn json(&self) -> Result<Node<'_>, RecordError> {
-        let data = self.data.as_ref();
-        match self.parsed.0.get_or_init(|| Tape::parse(data)) {
-            Ok(tape) => Ok(tape.root(data)),
+        let parse = || Document::parse(self.data.0.clone());
+        match self.parsed.0.get_or_init(parse) {
+            Ok(document) => Ok(document.root()),
             Err(error) => Err(RecordError::NotJson(*error)),
         }
     }

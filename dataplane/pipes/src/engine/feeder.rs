@@ -107,7 +107,7 @@ pub(super) async fn hold(
             return Ok(Some(record));
         };
         let rejections = policy.count_rejection(part.verdict.rejections);
-        (part.verdict.rejections, part.verdict.reason) = (rejections, reason);
+        (part.verdict.rejections, part.verdict.reason) = (rejections, reason.into());
         if policy.is_exhausted(rejections) || run.report.is_skipped(&record.sequence_number) {
             break GiveUpReason::RetryAttemptsExhausted;
         }

@@ -27,7 +27,7 @@ pub(crate) struct Intake {
 pub(crate) struct Decoded {
     pub record: UserRecord,
     /// Why its data could not be decoded.
-    pub error: Option<String>,
+    pub error: Option<RecordError>,
 }
 
 impl Intake {
@@ -59,7 +59,7 @@ impl Intake {
             let length = data.len();
             let documents = if decoded_bytes > AGGREGATE_MIB_MAX << 20 {
                 let error = RecordError::TooLarge(AGGREGATE_MIB_MAX);
-                vec![(data, Some(error.to_string()))]
+                vec![(data, Some(error))]
             } else {
                 documents(decoder, data)
             };
@@ -151,7 +151,7 @@ impl From<UserRecord> for Decoded {
 }
 
 /// The documents in `data`, or the data itself with the reason why it has none.
-fn documents(decoder: Decoder, data: Blob) -> Vec<(Blob, Option<String>)> {
+fn documents(decoder: Decoder, data: Blob) -> Vec<(Blob, Option<RecordError>)> {
     let mut documents = Vec::new();
     match decoder.decode(data.clone(), &mut documents) {
         Ok(()) => documents.into_iter().map(|it| (it, None)).collect(),

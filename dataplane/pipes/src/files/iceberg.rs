@@ -18,6 +18,7 @@ use super::rows::{Table, rejections};
 use super::{CAPABILITIES, iceberg_files};
 use crate::batch::{Batch, UserRecord};
 use crate::connection::{CatalogToken, Connector, connection_failure};
+use crate::decode::RecordError;
 use crate::mapping::UnmappedFields;
 use crate::targets::{Capabilities, DeliveryError, Target, describe};
 
@@ -113,7 +114,7 @@ impl Target for IcebergTable {
         CAPABILITIES
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let columns = self.columns.read().unwrap_or_else(PoisonError::into_inner);
         self.unmapped.count(&columns.mapper.row(record)?.unmapped);
         Ok(())

@@ -18,6 +18,7 @@ use super::encoding::Content;
 use super::rows::rejections;
 use crate::batch::{Batch, UserRecord};
 use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
+use crate::decode::RecordError;
 use crate::mapping::{Column, DataType, Mapper, UnmappedFields};
 use crate::targets::{Capabilities, DeliveryError, Target};
 
@@ -114,7 +115,7 @@ impl Target for RedshiftTable {
         CAPABILITIES
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let mapper = self.mapper.read().unwrap_or_else(PoisonError::into_inner);
         self.unmapped.count(&mapper.row(record)?.unmapped);
         Ok(())

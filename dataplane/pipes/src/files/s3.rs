@@ -98,7 +98,7 @@ impl Target for S3Files {
         CAPABILITIES
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         self.partitioner.partition(record)?;
         match &self.format {
             Format::Raw => {}

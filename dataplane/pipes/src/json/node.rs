@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::parser::{Entry, Tape};
+use super::parser::{Document, Entry, Tape};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -29,6 +29,16 @@ impl Tape {
         Node {
             text: simdutf8::basic::from_utf8(&data[..end]).expect("the parser has checked it"),
             entries: &self.0,
+        }
+    }
+}
+
+impl Document {
+    /// The outermost value.
+    pub(crate) fn root(&self) -> Node<'_> {
+        Node {
+            text: &self.text,
+            entries: &self.tape.0,
         }
     }
 }

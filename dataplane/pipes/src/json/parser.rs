@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use anabranch_wire::Text;
+use bytes::Bytes;
+
 /// Where a value or the name of a field is in the text.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
@@ -32,6 +35,13 @@ impl Entry {
 #[derive(Clone, Debug)]
 pub(crate) struct Tape(pub(super) Arc<[Entry]>);
 
+/// One value together with its text, which is known to be UTF-8.
+#[derive(Clone, Debug)]
+pub(crate) struct Document {
+    pub(super) text: Text,
+    pub(super) tape: Tape,
+}
+
 /// Why data is not JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum JsonError {
@@ -53,6 +63,13 @@ impl Tape {
 
     /// Parses the first value. Also returns its length, with the white space around it.
     pub(crate) fn parse_first(data: &[u8]) -> Result<(Self, usize), JsonError> {
+        let (tape, length) = Self::scan(data)?;
+        simdutf8::basic::from_utf8(&data[..length]).map_err(|_| JsonError::Encoding)?;
+        Ok((tape, length))
+    }
+
+    /// The same without the check of UTF-8.
+    fn scan(data: &[u8]) -> Result<(Self, usize), JsonError> {
         let mut parser = Parser {
             data: &data[..data.len().min(BYTES_MAX)],
             at: 0,
@@ -60,12 +77,24 @@ impl Tape {
         };
         parser.value().ok_or(JsonError::Syntax(parser.at))?;
         parser.peek();
-        simdutf8::basic::from_utf8(&data[..parser.at]).map_err(|_| JsonError::Encoding)?;
         Ok((Self(parser.entries.into()), parser.at))
     }
+}
 
+impl Document {
+    /// Parses data that is exactly one value, and shares its memory.
+    pub(crate) fn parse(data: Bytes) -> Result<Self, JsonError> {
+        let (tape, length) = Tape::scan(&data)?;
+        if length < data.len() {
+            return Err(JsonError::Syntax(length));
+        }
+        let text = Text::from_utf8(data).map_err(|_| JsonError::Encoding)?;
+        Ok(Self { text, tape })
+    }
+
+    /// Without the text.
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of_val(&*self.0)
+        size_of_val(&*self.tape.0)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Turns a document into the typed values of a table's columns. Pure, and the same for all targets.
 //!
-//! **Invariant:** a value arrives unchanged, or its document is rejected with the reason. The one exception is the part of a
-//! time that is finer than its column.
+//! **Invariant:** a value arrives unchanged, or its document is rejected with the reason. The exceptions are the part of a
+//! time that is finer than its column, the last digits of a small number in a floating-point column, and what `round` allows.
 
 mod added_fields;
 mod convert;

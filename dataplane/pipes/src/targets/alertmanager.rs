@@ -2,6 +2,7 @@
 //!
 //! Source: <https://prometheus.io/docs/alerting/latest/alerts_api/>
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::pipe;
@@ -11,13 +12,14 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
 use super::{Capabilities, DeliveryError, Target};
-use crate::batch::{Batch, UserRecord};
+use crate::batch::{Batch, Prepared, UserRecord};
 use crate::connection::{Connector, HttpEndpoint};
+use crate::decode::RecordError;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RECORDS_MAX: usize = 10_000;
-const NO_ALERT: &str =
-    r#"an alert must be a JSON object with labels, such as {"labels": {"alertname": "TooHot"}}"#;
+/// The memory of the maps of an alert, apart from their text.
+const ALERT_BYTES: usize = 2 << 10;
 
 #[derive(Debug)]
 pub(crate) struct AlertmanagerTarget {
@@ -41,7 +43,8 @@ impl AlertmanagerTarget {
     fn alerts(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
         let now = Timestamp::now();
         let alerts = batch.records.iter().enumerate().map(|(offset, record)| {
-            let mut alert = alert(record).map_err(|reason| DeliveryError::found(offset, reason))?;
+            let alert = record.prepared().cloned().map_or_else(|| alert(record), Ok);
+            let mut alert = alert.map_err(|reason| DeliveryError::found(offset, reason))?;
             if let Some(time) = self.firing_time {
                 set_end(&mut alert, now, time);
             }
@@ -60,8 +63,12 @@ impl Target for AlertmanagerTarget {
         }
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
-        alert(record).map(drop)
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
+        record.prepared = Some(Prepared {
+            value: Arc::new(alert(record)?),
+            bytes: ALERT_BYTES + record.data.len(),
+        });
+        Ok(())
     }
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
@@ -82,10 +89,10 @@ impl Target for AlertmanagerTarget {
     }
 }
 
-fn alert(record: &UserRecord) -> Result<Value, String> {
+fn alert(record: &UserRecord) -> Result<Value, RecordError> {
     let alert = serde_json::from_slice::<Value>(record.data.as_ref()).ok();
     let alert = alert.filter(|alert| alert["labels"].is_object());
-    alert.ok_or_else(|| NO_ALERT.to_owned())
+    alert.ok_or(RecordError::NotAlert)
 }
 
 fn set_end(alert: &mut Value, now: Timestamp, firing_time: Duration) {

@@ -25,6 +25,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use crate::batch::{Batch, Checkpoint, UserRecord};
+use crate::decode::RecordError;
 
 pub(crate) use error::{DeliveryError, Rejection, describe, shorten};
 pub(crate) use open::{open, open_transform};
@@ -82,7 +83,7 @@ pub(crate) trait Target: Debug + Send + Sync {
 
     /// Rejects a record that the target could never take, with the reason. Every record passes here before it is in a batch.
     /// May set [`UserRecord::prepared`].
-    fn check(&self, _record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, _record: &mut UserRecord) -> Result<(), RecordError> {
         Ok(())
     }
 

@@ -20,6 +20,7 @@ use super::upsert::Upsert;
 use super::{Capabilities, DeliveryError, Rejection, Target};
 use crate::batch::{Batch, Prepared, UserRecord};
 use crate::connection::{AwsSigner, Connector, HttpEndpoint, sensitive_header};
+use crate::decode::RecordError;
 use crate::json::{Kind, write_string};
 use crate::mapping::{AddedFields, FieldPath, event_time};
 
@@ -80,7 +81,7 @@ impl OpenSearchTarget {
         })
     }
 
-    fn operation(&self, record: &UserRecord) -> Result<Operation, String> {
+    fn operation(&self, record: &UserRecord) -> Result<Operation, RecordError> {
         let line = self.fields.line(record)?;
         // The key and the event time can be fields that `mapping` adds.
         let changed = (*line != *record.data.0).then(|| UserRecord {
@@ -120,7 +121,7 @@ impl Target for OpenSearchTarget {
         }
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let operation = self.operation(record)?;
         let own = operation
             .document
@@ -203,10 +204,11 @@ impl DatedIndex {
     }
 
     /// A record without the field goes by its arrival time.
-    fn of(&self, record: &UserRecord) -> Result<String, String> {
-        let time = |field| event_time(record, field, None).map_err(|it| it.to_string());
+    fn of(&self, record: &UserRecord) -> Result<String, RecordError> {
+        let time = |field| event_time(record, field, None);
         let time = time(self.field.as_ref())?.or(time(None)?);
-        self.at(time.unwrap_or_default())
+        let index = self.at(time.unwrap_or_default());
+        index.map_err(RecordError::IndexDate)
     }
 
     fn at(&self, time: Timestamp) -> Result<String, String> {
@@ -216,24 +218,25 @@ impl DatedIndex {
 }
 
 /// The values of the key with colons between them. With several, `%` and `:` in a value are escaped.
-fn key(record: &UserRecord, paths: &[FieldPath]) -> Result<String, String> {
-    let root = record.object().map_err(|it| it.to_string())?;
+fn key(record: &UserRecord, paths: &[FieldPath]) -> Result<String, RecordError> {
+    let root = record.object()?;
     let values = paths.iter().map(|path| {
         let value = path.find(root).and_then(|node| match node.kind() {
             Kind::String => node.text(),
             Kind::Number | Kind::True | Kind::False => Some(node.raw().into()),
             _ => None,
         });
-        let value =
-            value.ok_or_else(|| format!("the key {path} needs a string, a number or a boolean"))?;
+        let value = value.ok_or_else(|| RecordError::NoKey {
+            path: path.to_string(),
+        })?;
         Ok(match paths {
             [_] => value.into_owned(),
             _ => value.replace('%', "%25").replace(':', "%3A"),
         })
     });
-    let key = values.collect::<Result<Vec<_>, String>>()?.join(":");
+    let key = values.collect::<Result<Vec<_>, RecordError>>()?.join(":");
     if !(1..=ID_BYTES_MAX).contains(&key.len()) {
-        return Err(format!("the key must have 1 to {ID_BYTES_MAX} bytes"));
+        return Err(RecordError::KeyLength(ID_BYTES_MAX));
     }
     Ok(key)
 }

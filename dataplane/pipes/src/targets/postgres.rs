@@ -26,6 +26,7 @@ use super::upsert::Upsert;
 use super::{Capabilities, Confirmation, DeliveryError, Rejection, Target, describe};
 use crate::batch::{Batch, Checkpoint, Prepared, UserRecord};
 use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
+use crate::decode::RecordError;
 use crate::mapping::UnmappedFields;
 
 const WRITE_TIMEOUT: Duration = Duration::from_mins(2);
@@ -147,7 +148,7 @@ impl PostgresTarget {
                 Some(row) if row.version == table.version => rows.push(Cow::Borrowed(row)),
                 _ => match table.row(record, self.upsert.as_ref()) {
                     Ok(row) => rows.push(Cow::Owned(row)),
-                    Err(reason) => rejected.push((offset, reason)),
+                    Err(reason) => rejected.push((offset, reason.to_string())),
                 },
             }
         }
@@ -271,7 +272,7 @@ impl Target for PostgresTarget {
         }
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let table = Arc::clone(&lock(&self.table).0);
         let row = table.row(record, self.upsert.as_ref())?;
         record.prepared = Some(Prepared {

@@ -13,6 +13,7 @@ use super::request_id::request_id;
 use super::{Capabilities, DeliveryError, Target};
 use crate::batch::{Batch, UserRecord};
 use crate::connection::{AwsSigner, Connector, HttpEndpoint, HttpResponse, aws_endpoint};
+use crate::decode::RecordError;
 
 /// The length of a message group ID.
 const GROUP_LENGTH_MAX: usize = 128;
@@ -98,7 +99,7 @@ impl Target for SnsTarget {
         CAPABILITIES
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         message(record).map(drop)
     }
 
@@ -111,10 +112,10 @@ impl Target for SnsTarget {
     }
 }
 
-fn message(record: &UserRecord) -> Result<&str, String> {
+fn message(record: &UserRecord) -> Result<&str, RecordError> {
     let text = std::str::from_utf8(record.data.as_ref()).ok();
     let text = text.filter(|text| !text.is_empty());
-    text.ok_or_else(|| "a message of SNS must be text in UTF-8, and not empty".to_owned())
+    text.ok_or(RecordError::NotMessage)
 }
 
 /// The partition key, or its hash if SNS does not allow it.

@@ -16,6 +16,7 @@ use super::Kind;
 use super::world::{Facts, World, chance};
 use crate::batch::{Batch, Checkpoint, UserRecord};
 use crate::dead_letters::{DeadLetters, Failure, Letters};
+use crate::decode::RecordError;
 use crate::engine::services::Outputs;
 use crate::targets::{
     Capabilities, Confirmation, DeliveryError, Rejection, ShardStates, Target, Transform,
@@ -182,9 +183,9 @@ impl Target for Simulated {
         }
     }
 
-    fn check(&self, record: &mut UserRecord) -> Result<(), String> {
+    fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         match document(record).fate {
-            Fate::FailsCheck => Err("bad".to_owned()),
+            Fate::FailsCheck => Err(RecordError::NoColumn),
             _ => Ok(()),
         }
     }

@@ -8,6 +8,7 @@ use anabranch_crds::pipe::Mapping;
 
 use crate::batch::UserRecord;
 use crate::connection::quote;
+use crate::decode::RecordError;
 use crate::mapping::{Column, DataType, Mapper, Value};
 use crate::targets::DeliveryError;
 use crate::targets::upsert::Upsert;
@@ -91,7 +92,11 @@ impl Table {
         })
     }
 
-    pub(super) fn row(&self, record: &UserRecord, upsert: Option<&Upsert>) -> Result<Row, String> {
+    pub(super) fn row(
+        &self,
+        record: &UserRecord,
+        upsert: Option<&Upsert>,
+    ) -> Result<Row, RecordError> {
         let mut row = Row {
             version: self.version,
             change: Change::Insert,
@@ -101,7 +106,7 @@ impl Table {
             unmapped: Vec::new(),
         };
         if let Some(key) = &self.key {
-            let values = key.mapper.any_row(record).map_err(|it| it.to_string())?;
+            let values = key.mapper.any_row(record)?;
             values.write_json(key.mapper.columns(), &mut row.key);
             row.change = Change::Upsert;
             if upsert.is_some_and(|upsert| upsert.is_deletion(record)) {
@@ -113,13 +118,11 @@ impl Table {
                 return Ok(row);
             }
         }
-        let mapped = self.mapper.row(record).map_err(|it| it.to_string())?;
+        let mapped = self.mapper.row(record)?;
         for (column, value) in self.columns.iter().zip(&mapped.values) {
             if matches!(value, Value::Text(text) if text.contains('\0')) {
-                return Err(format!(
-                    "the value for the column {} has a NUL character, which PostgreSQL cannot store",
-                    column.name
-                ));
+                let column = column.name.clone();
+                return Err(RecordError::Nul { column });
             }
         }
         row.has_value = mapped

@@ -26,13 +26,14 @@ TESTS = Path(__file__).parent.parent
 class PipeProcess:
     """`anabranch pipe` with its output."""
 
-    def __init__(self, server: Server, log: Path, arguments: tuple[str, ...]):
+    def __init__(self, server: Server, log: Path, arguments: tuple[str, ...], env: dict[str, str] | None = None):
         self.server = server
         self.log_path = log
         self.runtime_api = f"127.0.0.1:{free_port()}"
         command = [binary(), "pipe", *arguments, "--endpoint-url", server.endpoint, "--runtime-api", self.runtime_api]
+        env = {**os.environ, **(env or {})}
         with log.open("wb") as output:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=env)
 
     def log(self) -> str:
         return self.log_path.read_text()

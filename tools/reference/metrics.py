@@ -33,8 +33,8 @@ BY_NAMESPACE = (
     "operator/src/metrics.rs",
     "operator/src/pools/",
 )
-#: Its collector builds each series by hand.
-CLIENT_METRIC = "anabranch_cloudwatch_metric"
+#: Their collector builds each series by hand.
+CLIENT_METRICS = {"anabranch_cloudwatch_metric": "summary", "anabranch_cloudwatch_metric_max": "gauge"}
 
 DECLARATION = re.compile(
     r'(?:let (?P<variable>\w+) = )?(?P<callee>[\w:]+)\(\s*"(?P<name>anabranch_\w+)",\s*"(?P<help>[^"]* [^"]*)"'
@@ -93,8 +93,9 @@ def find(root: Path) -> list[Metric]:
 
 
 def _declared(source: str, text: str) -> Iterator[Metric]:
-    if client := re.search(rf'const NAME: &str = "{CLIENT_METRIC}";\s*const HELP: &str =\s*"([^"]+)"', text):
-        yield Metric(CLIENT_METRIC, "summary", ("cloudwatch_namespace", "metric", "unit"), client[1], source)
+    for name, kind in CLIENT_METRICS.items():
+        if client := re.search(rf'NAME: &str = "{name}";\s*const \w*HELP: &str =\s*"([^"]+)"', text):
+            yield Metric(name, kind, ("cloudwatch_namespace", "metric", "unit"), client[1], source)
     for declaration in DECLARATION.finditer(text):
         constructor = _constructor(text, declaration)
         if not constructor:

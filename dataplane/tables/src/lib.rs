@@ -23,6 +23,7 @@ mod pipe_limits;
 mod pipe_state;
 mod positions;
 mod reads;
+mod renewals;
 #[cfg(test)]
 mod restart_test;
 mod sizes;

@@ -1,46 +1,69 @@
 //! The positions of all consumers: the leases in the tables, and those of enhanced fan-out consumers.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use anabranch_consumers::{Lease, ListedLease, PIPE_POSITIONS};
 use anabranch_domain::Timestamp;
 use anabranch_shard_api::{StateError, StateResponse};
 use anabranch_state::{Change, Executed, Values};
-use anabranch_wire::pipe_state::{HEALTH, LEASES, PipeLease, StoredPipeHealth};
+use anabranch_wire::pipe_state::{HEALTH, LEASES, PipeLease, StoredPipeHealth, WORKERS};
 use anabranch_wire::versioned_json::decode;
 use bytes::Bytes;
 use memchr::memmem;
 use serde::de::DeserializeOwned;
 
+use crate::renewals::{Renewals, STOPPED_AFTER};
 use crate::stored_keys::{self, StoredKey};
 
 /// The position of a consumer that received nothing for this time is removed. It is the longest retention of a stream.
 const POSITION_AGE_MAX: Duration = Duration::from_hours(365 * 24);
 
-/// Returns the leases in all tables, and the positions.
-pub(crate) fn leases(values: &Values) -> Result<Executed, StateError> {
-    let leases = values
-        .iter()
-        .filter_map(|(key, value)| match stored_keys::parse(key)? {
+/// Returns the leases in all tables, and the positions. Workers that have stopped own none.
+pub(crate) fn leases(
+    values: &Values,
+    renewals: &mut Renewals,
+    now: Timestamp,
+) -> Result<Executed, StateError> {
+    let workers = running_workers(values, now);
+    let (mut of_tables, mut listed) = (Vec::new(), Vec::new());
+    for (key, value) in values {
+        match stored_keys::parse(key) {
             // Each form of a lease has a checkpoint. Other items need no parser.
-            StoredKey::Item { table } if memmem::find(value, b"heckpoint").is_some() => {
-                Lease::of_item(table, &serde_json::from_slice(value).ok()?).map(ListedLease::from)
+            Some(StoredKey::Item { table }) if memmem::find(value, b"heckpoint").is_some() => {
+                let item = serde_json::from_slice(value).ok();
+                of_tables.extend(item.and_then(|item| Lease::of_item(table, &item)));
             }
-            StoredKey::Position => position(value).map(ListedLease::from),
-            StoredKey::PipeEntry { name } if name.starts_with(PIPE_POSITIONS) => {
-                of_pipe(position(value)?, values)
+            Some(StoredKey::Position) => listed.extend(position(value).map(ListedLease::from)),
+            Some(StoredKey::PipeEntry { name }) if name.starts_with(PIPE_POSITIONS) => {
+                listed.extend(position(value).and_then(|it| of_pipe(it, values, &workers)));
             }
-            StoredKey::Definition { .. } | StoredKey::Item { .. } | StoredKey::PipeEntry { .. } => {
-                None
-            }
-        });
-    let body = serde_json::to_vec(&leases.collect::<Vec<_>>());
+            _ => {}
+        }
+    }
+    renewals.remove_stopped_owners(&mut of_tables, now);
+    listed.splice(..0, of_tables.into_iter().map(ListedLease::from));
+    let body = serde_json::to_vec(&listed);
     let body = body.map_err(|error| StateError::Failed(error.to_string()))?;
     Ok(executed(body.into(), Vec::new()))
 }
 
+/// The workers of pipes that have shown lately that they run.
+fn running_workers(values: &Values, now: Timestamp) -> HashSet<&str> {
+    let beats = stored_keys::with_prefix(values, stored_keys::pipe_entry(WORKERS));
+    let running = beats.filter_map(|(key, beat)| {
+        let StoredKey::PipeEntry { name } = stored_keys::parse(key)? else {
+            return None;
+        };
+        let (_, worker) = name.strip_prefix(WORKERS)?.split_once('/')?;
+        let beat = Timestamp::from_millis(serde_json::from_slice(beat).ok()?);
+        (now.saturating_since(beat) < STOPPED_AFTER).then_some(worker)
+    });
+    running.collect()
+}
+
 /// Adds the start of the pipe. `None` if the pipe reads another stream by now.
-fn of_pipe(lease: Lease, values: &Values) -> Option<ListedLease> {
+fn of_pipe(mut lease: Lease, values: &Values, workers: &HashSet<&str>) -> Option<ListedLease> {
     let pipe = &lease.application;
     let (stream, _) = lease.shard()?;
     let health: Option<StoredPipeHealth> = pipe_entry(&format!("{HEALTH}{pipe}"), values);
@@ -48,6 +71,12 @@ fn of_pipe(lease: Lease, values: &Values) -> Option<ListedLease> {
         return None;
     }
     let pipe_lease: Option<PipeLease> = pipe_entry(&format!("{LEASES}{pipe}"), values);
+    // A position names the worker that wrote it, and that of an idle shard is not written again.
+    let owner = pipe_lease.as_ref().and_then(|it| it.owner.clone());
+    let mut candidates = [owner.as_ref().and(lease.owner.take()), owner]
+        .into_iter()
+        .flatten();
+    lease.owner = candidates.find(|it| workers.contains(it.as_str()));
     Some(ListedLease {
         lease,
         pipe_start: Some(pipe_lease.map(|it| it.start).unwrap_or_default()),

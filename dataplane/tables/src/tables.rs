@@ -24,6 +24,7 @@ use tracing::warn;
 use crate::database::{Database, run};
 use crate::definition::{Definition, to_value};
 use crate::error::{Refusal, parse, to_json};
+use crate::renewals::Renewals;
 use crate::sizes::Sizes;
 use crate::stored_keys::{self, StoredKey};
 use crate::table_changes::{deleted, named_table};
@@ -52,6 +53,7 @@ pub(crate) struct Tables {
     pub definitions: BTreeMap<String, Definition>,
     pub sizes: Sizes,
     pub tokens: Tokens,
+    renewals: Renewals,
     /// Tables that could not be restored. Their stored values stay until `DeleteTable`.
     unreadable: BTreeMap<String, Unreadable>,
 }
@@ -82,7 +84,7 @@ impl StateMachine for Tables {
     ) -> Result<Executed, StateError> {
         let body = &request.body;
         let executed = match request.operation.as_str() {
-            LIST_LEASES => positions::leases(values),
+            LIST_LEASES => positions::leases(values, &mut self.renewals, now),
             STORE_POSITIONS => positions::store(body),
             LIST_PIPE_STATE => Ok(pipe_state::list(body, values)),
             WRITE_PIPE_STATE => Ok(pipe_state::write(body, values, &self.sizes)),
@@ -130,6 +132,7 @@ impl Tables {
             definitions: BTreeMap::new(),
             sizes: Sizes::of(values),
             tokens: Tokens::of(values),
+            renewals: Renewals::default(),
             unreadable: BTreeMap::new(),
         };
         let names = values

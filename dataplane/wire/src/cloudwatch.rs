@@ -65,6 +65,8 @@ pub struct Dimension {
 struct StatisticSet {
     sample_count: Number,
     sum: Number,
+    #[serde(default)]
+    maximum: Option<Number>,
 }
 
 /// A finite number. The Query protocol sends it as text.
@@ -137,6 +139,18 @@ impl PutMetricData {
 }
 
 impl MetricDatum {
+    /// The largest sample.
+    pub fn maximum(&self) -> Option<f64> {
+        if let Some(statistics) = &self.statistic_values {
+            return statistics.maximum.map(|it| it.0);
+        }
+        let counts = self.counts.iter().map(|count| count.0);
+        let counted = self.values.iter().zip(counts.chain(std::iter::repeat(1.0)));
+        let values = counted.filter_map(|(value, count)| (count > 0.0).then_some(value));
+        let values = values.chain(&self.value).map(|value| value.0);
+        values.reduce(f64::max)
+    }
+
     /// The number of samples, and their sum.
     pub fn count_and_sum(&self) -> (f64, f64) {
         if let Some(statistics) = &self.statistic_values {

@@ -46,6 +46,7 @@ def test_metrics_of_clients_become_series(server):
     text = server.metrics()
     assert f"anabranch_cloudwatch_metric_sum{{{labels}}} 24" in text
     assert f"anabranch_cloudwatch_metric_count{{{labels}}} 6" in text
+    assert f"anabranch_cloudwatch_metric_max{{{labels}}} 6\n" in text
     with k.refused("UnknownOperationException", contains="Read metrics from Prometheus."):
         cloudwatch.list_metrics()
 

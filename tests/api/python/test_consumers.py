@@ -177,6 +177,54 @@ def test_a_stopped_consumer_is_moved(server, kinesis, dynamodb, stream):
     assert consumer(server, application)["Lag"]["Records"] == 5
 
 
+def test_a_consumer_of_the_port_to_go_is_moved(server, kinesis, dynamodb, stream):
+    application = k.unique_name("app")
+    key = {"KeySchema": [{"AttributeName": "ShardID", "KeyType": "HASH"}], "BillingMode": "PAY_PER_REQUEST"}
+    dynamodb.create_table(TableName=application, AttributeDefinitions=[{"AttributeName": "ShardID", "AttributeType": "S"}], **key)
+    last = put(kinesis, stream, 4)[-1]
+    kinesis.split_shard(StreamName=stream, ShardToSplit=SHARD, NewStartingHashKey=str(1 << 127))
+    k.wait_active(kinesis, stream)
+    put(kinesis, stream, 3)
+
+    def reset(position: str, expires: str | None = None) -> subprocess.CompletedProcess[str]:
+        if expires:
+            lease = {"ShardID": SHARD, "Checkpoint": last, "AssignedTo": "worker-1", "LeaseTimeout": expires}
+            dynamodb.put_item(TableName=application, Item={name: {"S": text} for name, text in lease.items()})
+        return command(server, "reset", application, "--to", position, "--watch", "1ms")
+
+    def unread() -> int:
+        """The library reads every listed shard after its checkpoint."""
+        leases = {it["ShardID"]["S"]: it["Checkpoint"]["S"] for it in dynamodb.scan(TableName=application)["Items"]}
+        count = 0
+        for shard in (it["ShardId"] for it in kinesis.list_shards(StreamName=stream)["Shards"]):
+            if leases[shard] != "SHARD_END":
+                iterator = k.iterator(kinesis, stream, shard, "AFTER_SEQUENCE_NUMBER", StartingSequenceNumber=leases[shard])
+                count += len(kinesis.get_records(ShardIterator=iterator)["Records"])
+        return count
+
+    assert "has a lease until 2200-01-01T00:00:00.5Z" in reset("latest", "2200-01-01T00:00:00.5Z").stderr
+    for position, expires, records in [("trim-horizon", "2020-01-01T00:00:00Z", 7), ("latest", None, 0), ("1h", None, 7)]:
+        done = reset(position, expires)
+        assert done.returncode == 0, done.stderr
+        assert (unread(), consumer(server, application)["Lag"]["Records"]) == (records, records), position
+
+
+@pytest.mark.nightly
+def test_a_worker_that_renews_nothing_is_not_counted(server, kinesis, dynamodb, stream):
+    killed, running, last = k.unique_name("app"), k.unique_name("app"), put(kinesis, stream, 1)[0]
+    for application in (killed, running):
+        create_leases(dynamodb, application, {SHARD: last})
+
+    def owners() -> list[str | None]:
+        renewal = {"UpdateExpression": "ADD leaseCounter :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}
+        dynamodb.update_item(TableName=running, Key={"leaseKey": {"S": SHARD}}, **renewal)
+        return [consumer(server, application)["Shards"][0].get("Owner") for application in (killed, running)]
+
+    assert owners() == ["worker-1", "worker-1"]
+    time.sleep(61)
+    assert owners() == [None, "worker-1"]
+
+
 def test_a_running_consumer_is_not_moved(server, kinesis, dynamodb, stream):
     application = k.unique_name("app")
     create_leases(dynamodb, application, {SHARD: put(kinesis, stream, 1)[0]})

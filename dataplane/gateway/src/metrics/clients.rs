@@ -1,8 +1,8 @@
 //! Metrics that clients send with `PutMetricData` of CloudWatch, such as those of the Kinesis Client Library.
 //!
 //! Each combination of namespace, metric, unit and dimensions is one series with the number and the sum of its samples.
-//! Their rates give the average. Clients choose the labels, so the number of series is limited, and series without new
-//! samples are removed.
+//! Their rates give the average, and a gauge has the maximum. Clients choose the labels, so the number of series is limited,
+//! and series without new samples are removed.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,12 +11,15 @@ use std::time::Duration;
 use anabranch_domain::Timestamp;
 use anabranch_wire::cloudwatch::{MetricDatum, PutMetricData};
 use prometheus::core::{Collector, Desc};
-use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType, Summary};
+use prometheus::proto::{Gauge, LabelPair, Metric, MetricFamily, MetricType, Summary};
 use prometheus::{IntCounter, Registry};
 
 const NAME: &str = "anabranch_cloudwatch_metric";
 const HELP: &str =
     "Metrics that clients sent with PutMetricData, by namespace, metric, unit and dimensions";
+const MAX_NAME: &str = "anabranch_cloudwatch_metric_max";
+const MAX_HELP: &str =
+    "The largest sample in the last two minutes in which a client sent the metric";
 /// New series beyond this number are dropped. A worker of the Kinesis Client Library has about 50.
 const SERIES_MAX: usize = 20_000;
 /// A series without new samples is removed after this time. Each worker that starts has new labels.
@@ -25,7 +28,7 @@ const IDLE_MAX: Duration = Duration::from_mins(30);
 #[derive(Clone)]
 pub struct ClientMetrics {
     series: Arc<Mutex<HashMap<Labels, Series>>>,
-    desc: Desc,
+    descs: [Desc; 2],
     dropped: IntCounter,
 }
 
@@ -37,13 +40,38 @@ struct Series {
     count: f64,
     sum: f64,
     last_sample: Timestamp,
+    /// In the minute before that of the last sample, and in that minute. A scrape each minute then sees every maximum.
+    maximums: [Option<f64>; 2],
+}
+
+impl Series {
+    fn add(&mut self, datum: &MetricDatum, now: Timestamp) {
+        let (count, sum) = datum.count_and_sum();
+        self.count += count;
+        self.sum += sum;
+        let minutes = (now.as_secs() / 60).saturating_sub(self.last_sample.as_secs() / 60);
+        let [before, current] = match minutes {
+            0 => self.maximums,
+            1 => [self.maximums[1], None],
+            _ => [None, None],
+        };
+        self.maximums = [before, largest([current, datum.maximum()])];
+        self.last_sample = now;
+    }
+}
+
+fn largest(values: [Option<f64>; 2]) -> Option<f64> {
+    values.into_iter().flatten().reduce(f64::max)
 }
 
 impl ClientMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let desc = |name: &str, help: &str| {
+            Desc::new(name.to_owned(), help.to_owned(), Vec::new(), HashMap::new())
+        };
         let metrics = Self {
             series: Arc::default(),
-            desc: Desc::new(NAME.to_owned(), HELP.to_owned(), Vec::new(), HashMap::new())?,
+            descs: [desc(NAME, HELP)?, desc(MAX_NAME, MAX_HELP)?],
             dropped: IntCounter::new(
                 "anabranch_cloudwatch_dropped_metrics_total",
                 "Metrics of clients that were dropped, because there are too many series",
@@ -66,11 +94,7 @@ impl ClientMetrics {
                     continue;
                 }
             }
-            let (count, sum) = datum.count_and_sum();
-            let series = all.entry(labels).or_default();
-            series.count += count;
-            series.sum += sum;
-            series.last_sample = now;
+            all.entry(labels).or_default().add(datum, now);
         }
     }
 }
@@ -118,25 +142,46 @@ fn label_name(dimension: &str) -> String {
 
 impl Collector for ClientMetrics {
     fn desc(&self) -> Vec<&Desc> {
-        vec![&self.desc]
+        self.descs.iter().collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
         let all = self.series.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.is_empty() {
-            return Vec::new();
-        }
-        let mut family = MetricFamily::default();
-        family.set_name(NAME.to_owned());
-        family.set_help(HELP.to_owned());
-        family.set_field_type(MetricType::SUMMARY);
-        family.set_metric(
-            all.iter()
-                .map(|(labels, series)| metric(labels, *series))
-                .collect(),
-        );
-        vec![family]
+        let summaries = all.iter().map(|(labels, it)| summary(labels, *it));
+        let maximums = all.iter().filter_map(|(labels, series)| {
+            let (mut metric, mut gauge) = (metric(labels), Gauge::default());
+            gauge.set_value(largest(series.maximums)?);
+            metric.set_gauge(gauge);
+            Some(metric)
+        });
+        let families = [
+            family(NAME, HELP, MetricType::SUMMARY, summaries.collect()),
+            family(MAX_NAME, MAX_HELP, MetricType::GAUGE, maximums.collect()),
+        ];
+        families.into_iter().flatten().collect()
     }
+}
+
+fn family(name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) -> Option<MetricFamily> {
+    if metrics.is_empty() {
+        return None;
+    }
+    let mut family = MetricFamily::default();
+    family.set_name(name.to_owned());
+    family.set_help(help.to_owned());
+    family.set_field_type(kind);
+    family.set_metric(metrics);
+    Some(family)
+}
+
+fn metric(labels: &Labels) -> Metric {
+    let labels = labels.iter().map(|(name, value)| {
+        let mut pair = LabelPair::default();
+        pair.set_name(name.clone());
+        pair.set_value(value.clone());
+        pair
+    });
+    Metric::from_label(labels.collect())
 }
 
 #[allow(
@@ -144,17 +189,11 @@ impl Collector for ClientMetrics {
     clippy::cast_sign_loss,
     reason = "clients send whole, positive counts"
 )]
-fn metric(labels: &Labels, series: Series) -> Metric {
-    let labels = labels.iter().map(|(name, value)| {
-        let mut pair = LabelPair::default();
-        pair.set_name(name.clone());
-        pair.set_value(value.clone());
-        pair
-    });
+fn summary(labels: &Labels, series: Series) -> Metric {
     let mut summary = Summary::default();
     summary.set_sample_count(series.count as u64);
     summary.set_sample_sum(series.sum);
-    let mut metric = Metric::from_label(labels.collect());
+    let mut metric = metric(labels);
     metric.set_summary(summary);
     metric
 }
@@ -202,6 +241,19 @@ mod tests {
             text.contains(&format!("anabranch_cloudwatch_metric_count{labels} 2")),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_maximum_stays_for_the_next_minute() {
+        let mut series = Series::default();
+        for (secs, value, expected) in
+            [(0, 9, 9), (30, 2, 9), (119, 3, 9), (120, 1, 3), (300, 0, 0)]
+        {
+            let body = format!(r#"{{"MetricName": "m", "Value": {value}}}"#);
+            let datum = serde_json::from_str(&body).expect("valid");
+            series.add(&datum, Timestamp::from_secs(secs));
+            assert_eq!(largest(series.maximums), Some(f64::from(expected)));
+        }
     }
 
     #[test]

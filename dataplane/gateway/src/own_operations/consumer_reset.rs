@@ -3,8 +3,13 @@
 //!
 //! Replaces the leases of the application by one for each shard that was open at the new position. The library creates
 //! the leases of their child shards itself when it has finished the parents.
+//!
+//! Its port to Go starts each shard without a lease at the initial position of the application. So it gets a lease for every
+//! shard: <https://github.com/vmware/vmware-go-kcl-v2/blob/main/clientlibrary/worker/common-shard-consumer.go>
 
-use anabranch_consumers::{Application, Kind, applications, leases, select_stream};
+use std::collections::BTreeSet;
+
+use anabranch_consumers::{Application, Kind, Lease, applications, leases, select_stream};
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::lineage::ShardFilter;
@@ -25,6 +30,8 @@ use crate::services::Services;
 
 /// The size limit of `BatchWriteItem`.
 const BATCH_MAX: usize = 25;
+/// The key of the lease tables of the port to Go.
+const GO_KEY: &str = "ShardID";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
@@ -77,39 +84,100 @@ pub(super) async fn reset(
     };
     let stream = select_stream(application, &*services.shards).await;
     let stream = stream.ok_or_else(ambiguous)?;
-    let items = new_leases(services, application, stream, input.position).await?;
-    let count = items.len();
-    write(services, application, items).await?;
+    let starts = starts(services, stream, input.position).await?;
+    let count = starts.len();
+    let table = json!({ "TableName": name });
+    let table = call(services, application, TableOperation::DescribeTable, &table).await?;
+    if table["Table"]["KeySchema"][0]["AttributeName"] == GO_KEY {
+        check_expired(application, services.now())?;
+        let items = items_for_go(services, stream, &starts).await?;
+        write(services, application, GO_KEY, items).await?;
+    } else {
+        let item = |(shard, number): &Start<'_>| item(application, shard, number, services.now());
+        let items = starts.iter().map(item).collect();
+        write(services, application, "leaseKey", items).await?;
+    }
     Ok(json!({ "StreamName": stream.name, "ShardCount": count }))
 }
 
-/// The items of the new leases.
-async fn new_leases(
+/// A shard, and its new checkpoint.
+type Start<'a> = (&'a Shard, SequenceNumber);
+
+/// The shards that were open at `position`.
+async fn starts<'a>(
     services: &Services,
-    application: &Application<'_>,
-    stream: &Stream,
+    stream: &'a Stream,
     position: Position,
-) -> Result<Vec<Value>, ApiError> {
-    let now = services.now();
+) -> Result<Vec<Start<'a>>, ApiError> {
     let filter = match position {
         Position::TrimHorizon => ShardFilter::AtTrimHorizon,
         Position::Latest => ShardFilter::AtLatest,
         Position::Timestamp(time) => ShardFilter::AtTimestamp(Timestamp::from_millis(time)),
     };
-    let mut items = Vec::new();
+    let mut starts = Vec::new();
     for shard in filter.shards(stream) {
         let from = match position {
             Position::TrimHorizon => ReadFrom::TrimHorizon,
             Position::Latest => ReadFrom::Latest,
             Position::Timestamp(time) => ReadFrom::Timestamp(Timestamp::from_millis(time)),
         };
-        let located = services.shards.locate(stream, shard, from).await;
-        let position = located.map_err(|failed| {
-            let what = "cannot find the new position of a consumer";
-            read_error(services, (stream, shard), &failed, what)
-        })?;
-        let checkpoint = number_before(services, (stream, shard), position.ordinal).await?;
-        items.push(item(application, shard, &checkpoint, now));
+        starts.push((&**shard, checkpoint(services, stream, shard, from).await?));
+    }
+    Ok(starts)
+}
+
+async fn checkpoint(
+    services: &Services,
+    stream: &Stream,
+    shard: &Shard,
+    from: ReadFrom,
+) -> Result<SequenceNumber, ApiError> {
+    let located = services.shards.locate(stream, shard, from).await;
+    let position = located.map_err(|failed| {
+        let what = "cannot find the new position of a consumer";
+        read_error(services, (stream, shard), &failed, what)
+    })?;
+    number_before(services, (stream, shard), position.ordinal).await
+}
+
+/// A worker of the port to Go writes its checkpoints without a condition, so it would undo the reset.
+fn check_expired(application: &Application<'_>, now: Timestamp) -> Result<(), ApiError> {
+    let owned = application.leases.values().filter(|it| it.owner.is_some());
+    let ends = owned.filter_map(|it| it.renewal.parse::<jiff::Timestamp>().ok());
+    let is_future = |end: &jiff::Timestamp| {
+        u64::try_from(end.as_millisecond()).is_ok_and(|end| end > now.as_millis())
+    };
+    match ends.max().filter(is_future) {
+        Some(end) => Err(invalid_argument(format!(
+            "A worker of {} has a lease until {end}: stop all its workers, then try again.",
+            application.name
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The shards before `starts` are finished, and those after them start at their first record.
+async fn items_for_go(
+    services: &Services,
+    stream: &Stream,
+    starts: &[Start<'_>],
+) -> Result<Vec<Value>, ApiError> {
+    let (mut items, mut unread) = (Vec::new(), BTreeSet::new());
+    // Parents come first.
+    for shard in ShardFilter::FromTrimHorizon.shards(stream) {
+        let number = match starts.iter().find(|(it, _)| it.id == shard.id) {
+            Some((_, number)) => Some(*number),
+            None if shard.parents().any(|it| unread.contains(&it)) => {
+                Some(checkpoint(services, stream, shard, ReadFrom::TrimHorizon).await?)
+            }
+            None => None,
+        };
+        if number.is_some() {
+            unread.insert(shard.id);
+        }
+        let checkpoint = number.map_or(Lease::SHARD_END.to_owned(), |it| it.to_string());
+        let id = shard.id.to_string();
+        items.push(json!({ GO_KEY: { "S": id }, "Checkpoint": { "S": checkpoint } }));
     }
     Ok(items)
 }
@@ -142,13 +210,14 @@ fn item(
 async fn write(
     services: &Services,
     application: &Application<'_>,
+    key_name: &str,
     items: Vec<Value>,
 ) -> Result<(), ApiError> {
-    let is_kept = |key: &str| items.iter().any(|item| item["leaseKey"]["S"] == key);
+    let is_kept = |key: &str| items.iter().any(|item| item[key_name]["S"] == key);
     let outdated = application.leases.values();
     let outdated = outdated.filter(|lease| !is_kept(&lease.key));
     let deletes: Vec<_> = outdated
-        .map(|lease| json!({ "DeleteRequest": { "Key": { "leaseKey": { "S": lease.key } } } }))
+        .map(|lease| json!({ "DeleteRequest": { "Key": { key_name: { "S": lease.key } } } }))
         .collect();
     let puts = items
         .into_iter()
@@ -156,19 +225,29 @@ async fn write(
     let requests: Vec<_> = puts.chain(deletes).collect();
     for batch in requests.chunks(BATCH_MAX) {
         let body = json!({ "RequestItems": { application.name: batch } });
-        let request = StateRequest {
-            operation: TableOperation::BatchWriteItem.name().to_owned(),
-            body: body.to_string().into(),
-        };
-        let response = send_to_tables(services, request).await;
-        let response = response.map_err(|error| unavailable(&error))?;
-        if !response.is_ok {
-            return Err(invalid_argument(format!(
-                "Consumer {} does not use the Kinesis Client Library, or its table is full: {}",
-                application.name,
-                String::from_utf8_lossy(&response.body)
-            )));
-        }
+        call(services, application, TableOperation::BatchWriteItem, &body).await?;
     }
     Ok(())
+}
+
+async fn call(
+    services: &Services,
+    application: &Application<'_>,
+    operation: TableOperation,
+    body: &Value,
+) -> Result<Value, ApiError> {
+    let request = StateRequest {
+        operation: operation.name().to_owned(),
+        body: body.to_string().into(),
+    };
+    let response = send_to_tables(services, request).await;
+    let response = response.map_err(|error| unavailable(&error))?;
+    if !response.is_ok {
+        return Err(invalid_argument(format!(
+            "Consumer {} does not use the Kinesis Client Library, or its table is full: {}",
+            application.name,
+            String::from_utf8_lossy(&response.body)
+        )));
+    }
+    parse(&response.body)
 }

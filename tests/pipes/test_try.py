@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
+import urllib.request
 from pathlib import Path
+from pipes.stand_ins import StandIn, accept
+from types import SimpleNamespace
+
+import pytest
 
 from harness.server import Server, binary
 
@@ -15,6 +21,11 @@ apiVersion: anabranch.dev/v1alpha1
 kind: Pipe
 metadata: {{name: orders}}
 spec: {{stream: {stream}, filter: [{{data: {{id: [{{exists: true}}]}}}}], to: {target}}}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{name: keys}}
+stringData: {{AWS_ACCESS_KEY_ID: access, AWS_SECRET_ACCESS_KEY: secret}}
 """)
     command = [binary(), "pipe", "try", "--file", str(file), "--records", "3", "--endpoint-url", server.endpoint]
     return subprocess.run(command, capture_output=True, text=True, timeout=60)
@@ -42,3 +53,23 @@ def test_a_target_that_cannot_be_reached_is_named(server, kinesis, make_stream, 
     tried = run(server, tmp_path, stream, "{postgresql: {url: 'postgresql://postgres@127.0.0.1:1/postgres', table: orders}}")
     assert tried.returncode == 1
     assert "orders: error connecting to server" in tried.stderr
+
+
+@pytest.mark.parametrize(
+    ("error", "code", "message"),
+    [("ValidationException", 1, "read the inferred columns"), ("AccessDeniedException", 0, "were not checked")],
+)
+def test_unreadable_inferred_columns_are_not_taken_for_none(server, kinesis, make_stream, tmp_path, error, code, message):
+    stream = make_stream()
+    kinesis.put_record(StreamName=stream, PartitionKey="k", Data=b'{"id": 1}')
+
+    def forward(request):
+        if request.headers["x-amz-target"].endswith("ListPipeState"):
+            return 400, {"content-type": "application/x-amz-json-1.1"}, {"__type": error, "message": "no"}
+        with urllib.request.urlopen(urllib.request.Request(server.endpoint, request.body, dict(request.headers))) as response:
+            return 200, {"content-type": response.headers["content-type"]}, response.read()
+
+    with contextlib.closing(StandIn(forward)) as proxy, contextlib.closing(StandIn(accept)) as bucket:
+        target = f"{{s3: {{bucket: b, format: Parquet, endpoint: '{bucket.url}', credentials: keys}}}}"
+        tried = run(SimpleNamespace(endpoint=proxy.url), tmp_path, stream, target)
+    assert (tried.returncode, message in tried.stderr) == (code, True), tried.stderr

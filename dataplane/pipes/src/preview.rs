@@ -2,6 +2,8 @@
 //! and everything else is only checked.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_client::{
@@ -49,20 +51,21 @@ pub enum Preview {
     Refused(String),
 }
 
-/// Passes up to `count` records to `show`. The error says why the pipe could not run.
+/// Passes up to `count` records to `show`. Returns a warning, if there is one. The error says why the pipe could not run.
 pub async fn preview(
     configured: &ConfiguredPipe,
     environment: &Arc<Environment>,
     count: usize,
     mut show: impl FnMut(PreviewedRecord),
-) -> Result<(), String> {
+) -> Result<Option<&'static str>, String> {
     let pipe = &configured.pipe;
     let kinesis = &environment.kinesis;
     let states = Arc::new(Unchanged {
         state: PipeState::new(Arc::clone(kinesis)),
         columns: format!("{COLUMNS}{}", pipe.name),
+        is_denied: AtomicBool::new(false),
     });
-    let target = targets::open(configured, environment, states).await;
+    let target = targets::open(configured, environment, states.clone()).await;
     let target = target.map_err(|error| error.to_string())?;
     let preview = PipePreview {
         intake: Intake::new(pipe, target.capabilities().unit)?,
@@ -107,7 +110,8 @@ pub async fn preview(
             }
         }
     }
-    Ok(())
+    let warning = "a pipe that has run keeps its inferred columns, which were not checked: that needs anabranch:ListPipeState";
+    Ok(states.is_denied.load(Relaxed).then_some(warning))
 }
 
 /// The state of a pipe that does not run.
@@ -115,6 +119,8 @@ pub async fn preview(
 struct Unchanged {
     state: PipeState,
     columns: String,
+    /// Whether the user may not read the columns.
+    is_denied: AtomicBool,
 }
 
 #[async_trait]
@@ -128,8 +134,18 @@ impl ShardStates for Unchanged {
     }
 
     async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError> {
-        // A user who may only read the stream sees what a new pipe would do.
-        let stored = self.state.entry(&self.columns).await.unwrap_or_default();
+        let stored = match self.state.entry(&self.columns).await {
+            // A user who may only read the stream sees what a new pipe would do, and is told so.
+            Err(error) if error.kind() == Some("AccessDeniedException") => {
+                self.is_denied.store(true, Relaxed);
+                None
+            }
+            // Another server than Anabranch runs no pipes.
+            Err(error) if error.kind() == Some("UnknownOperationException") => None,
+            stored => stored.map_err(|error| {
+                DeliveryError::Target(format!("read the inferred columns: {error}"))
+            })?,
+        };
         Ok(stored.map(|value| (self.columns.clone(), value)))
     }
 

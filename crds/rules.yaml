@@ -257,6 +257,8 @@
 - {kind: Pipe, spec: {<<: *alerts, parallelism: 2}, refused: "parallelism above 1 requires to.function, to.http or to.webhook: remove it"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {records: 0}}, refused: "batch.records must be between 1 and 10000"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {size: 1Gi}}, refused: "batch.size must be between 1 and 512Mi: for example 5Mi"}
+- {kind: Pipe, spec: {<<: *alerts, batch: {size: 1000000}}}
+- {kind: Pipe, spec: {<<: *alerts, batch: {size: 0}}, refused: "batch.size must be between 1 and 512Mi: for example 5Mi"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {window: 16m}}, refused: "batch.window must be a time of at most 15m: for example 5s"}
 - {kind: Pipe, spec: {<<: *alerts, retry: {attempts: 10001}}, refused: "retry.attempts must be between 0 and 10000: remove it to retry without a limit"}
 - {kind: Pipe, spec: {<<: *alerts, retry: {maxAge: 7d}}}

@@ -22,6 +22,8 @@ const FUNCTION_BYTES_MAX: usize = 6 << 20;
 pub struct DesiredPipe {
     /// Name of the object.
     pub name: String,
+    /// `SCOPE/ID`, from the catalog. `None` for the pipe of a file. See [`Self::replaces`].
+    pub uid: Option<String>,
     /// Name of the stream in the Kinesis API.
     pub stream: String,
     /// `TrimHorizon`, `Latest`, an RFC 3339 time or a sequence number.
@@ -115,6 +117,7 @@ impl DesiredPipe {
         }
         Ok(Self {
             name,
+            uid: None,
             stream: spec.stream.clone(),
             from: spec.from.clone(),
             is_paused: spec.paused,
@@ -132,7 +135,18 @@ impl DesiredPipe {
     }
 }
 
+/// The scope of a UID, within which objects keep their IDs. A restore of a namespace gives all objects new IDs in a new scope.
+pub fn uid_scope(uid: &str) -> &str {
+    uid.split_once('/').map_or("", |(scope, _)| scope)
+}
+
 impl DesiredPipe {
+    /// Whether the pipe that had `stored_uid` was deleted, so that this one must not continue at its position.
+    pub fn replaces(&self, stored_uid: Option<&str>) -> bool {
+        let uids = self.uid.as_deref().zip(stored_uid);
+        uids.is_some_and(|(own, stored)| own != stored && uid_scope(own) == uid_scope(stored))
+    }
+
     /// The function that the pipe calls: its target, or its transformation.
     pub fn function(&self) -> Option<&FunctionTarget> {
         match &self.target {
@@ -164,6 +178,23 @@ impl DesiredPipe {
 }
 
 impl Target {
+    /// The member of `to` in the manifest.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Function(_) => "function",
+            Self::Http(_) => "http",
+            Self::Webhook(_) => "webhook",
+            Self::Sns(_) => "sns",
+            Self::Alertmanager(_) => "alertmanager",
+            Self::Stream(_) => "stream",
+            Self::S3(_) => "s3",
+            Self::Postgres(_) => "postgresql",
+            Self::OpenSearch(_) => "opensearch",
+            Self::Iceberg(_) => "iceberg",
+            Self::Redshift(_) => "redshift",
+        }
+    }
+
     /// The names of the Secrets that the target uses.
     pub fn secret_names(&self) -> Vec<&str> {
         let (tls, headers): (_, &[HttpHeader]) = match self {
@@ -529,6 +560,17 @@ mod tests {
             bisect: true,
         };
         assert_eq!((pipe.parallelism, pipe.retry), (1, endless));
+    }
+
+    #[test]
+    fn only_a_pipe_with_another_id_in_the_same_scope_is_replaced() {
+        let spec = json!({ "stream": "s", "to": { "function": {} } });
+        let mut pipe = parse(&spec).expect("valid");
+        assert!(!pipe.replaces(Some("a/1")));
+        pipe.uid = Some("a/2".to_owned());
+        let stored = [None, Some("a/1"), Some("a/2"), Some("b/1")];
+        let replaced = stored.map(|uid| pipe.replaces(uid));
+        assert_eq!(replaced, [false, true, false, false]);
     }
 
     #[test]

@@ -41,6 +41,8 @@ pub const STREAMS: &str = "anabranch.dev/streams";
 pub const STREAMS_READ_FROM: &str = "anabranch.dev/streams-read-from";
 /// Annotation of a shard pod's claim: the storage class that replaces its volume. Empty for the default class.
 pub const REPLACE_VOLUME: &str = "anabranch.dev/replace-volume";
+/// Annotation of a `Pipe` that is applied to a single server: the port of its function's Runtime API.
+pub const RUNTIME_API_PORT: &str = "anabranch.dev/runtime-api-port";
 /// Finalizer of a `DataStream`: keeps the object until `deletionPolicy` has been applied to its records.
 pub const FINALIZER: &str = "anabranch.dev/records";
 /// Value of `app.kubernetes.io/managed-by` on objects that the operator creates.

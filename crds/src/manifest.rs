@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::{fs, io, mem};
 
 use anabranch_user_files::{Document, Yaml, YamlError, read_text};
@@ -35,6 +36,8 @@ pub struct Manifests {
     pub streams: Vec<DesiredStream>,
     /// The pipes, in the order of the documents.
     pub pipes: Vec<DesiredPipe>,
+    /// The same pipes as they were written.
+    pub pipe_objects: Vec<Pipe>,
     /// The entries of each Secret, by its name.
     pub secrets: Secrets,
     /// Documents of other kinds, for the caller to report.
@@ -365,6 +368,7 @@ impl Reader {
             let pipe = DesiredPipe::of(&object).map_err(invalid)?;
             self.define("pipe", "metadata.name", &pipe.name, location)?;
             self.manifests.pipes.push(pipe);
+            self.manifests.pipe_objects.push(object);
         } else if kind == "Secret" {
             let secret = document.parse().map_err(YamlError::redacted);
             let secret = secret.map_err(|reason| ManifestError::Document {
@@ -450,6 +454,18 @@ where
     }
     let object = document.parse();
     object.map_err(|reason| ManifestError::Document { location, reason })
+}
+
+/// Parses a `Pipe` that no API server has validated. A field of a later release is an error, because the pipe would deliver
+/// other records without it.
+pub fn parse_pipe(object: &Value) -> Result<Pipe, String> {
+    static SCHEMA: LazyLock<Option<Value>> = LazyLock::new(schema_of::<Pipe>);
+    let schema = (SCHEMA.as_ref()).and_then(|it| it.pointer("/properties/spec"));
+    let unknown = schema.and_then(|schema| unknown_field::find(schema, &object["spec"], "spec"));
+    match unknown {
+        Some(UnknownField { path, instead }) => Err(format!("{path}: unknown field: {instead}")),
+        None => serde::Deserialize::deserialize(object).map_err(|error| error.to_string()),
+    }
 }
 
 /// The schema of each kind that was read. It takes milliseconds to generate.

@@ -178,11 +178,15 @@ pub struct PipeBatch {
     pub records: Option<u32>,
     /// Maximum size of the records' data, such as `5Mi`. For files in S3, the size of a file before its compression. Defaults to
     /// `6Mi` for `function`, `64Mi` for `s3`, `iceberg` and `redshift`, and `4Mi` for other targets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 16))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::quantity::optional_text"
+    )]
+    #[schemars(schema_with = "crate::quantity::optional_whole_schema")]
     #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(self).compareTo(quantity('1')) >= 0 \
-         && quantity(self).compareTo(quantity('512Mi')) <= 0"
+        "string(self).matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1')) >= 0 \
+         && quantity(string(self)).compareTo(quantity('512Mi')) <= 0"
     )
     .message(refusal::BATCH_SIZE))]
     pub size: Option<String>,
@@ -215,7 +219,8 @@ pub struct PipeRetry {
     )
     .message(refusal::RETRY_MAX_AGE))]
     pub max_age: Option<String>,
-    /// Whether the pipe bisects a rejected batch until it has found the record at fault. Bisecting does not use up `attempts`.
+    /// Whether a pipe to a function bisects a rejected batch until it has found the record at fault. Bisecting does not use up
+    /// `attempts`. Other targets always do.
     #[serde(default = "PipeRetry::default_bisect")]
     pub bisect: bool,
 }

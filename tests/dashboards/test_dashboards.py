@@ -19,7 +19,7 @@ from harness.server import Server
 DASHBOARDS = {path.stem: json.loads(path.read_text()) for path in (ROOT / "charts/anabranch/dashboards").glob("*.json")}
 #: The label of `anabranch standalone`, as the page about monitoring sets it.
 SINGLE_SERVER = "default"
-#: Metrics that a single server does not have: of the operator and of the workers.
+#: Metrics that the single server here does not have: it has no operator, and runs no pipe.
 CLUSTER_ONLY = re.compile("anabranch_(autoscaler|operator|pipe)_")
 #: What does not happen here, so that its value is 0. Every other query returns a greater one.
 ZERO = {

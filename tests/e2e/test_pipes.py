@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
 
 from e2e import function_image
 from e2e.installation import Installation
+from harness.server import binary
 
 
 def put(installation: Installation, stream: str, *data: str) -> None:
@@ -31,6 +37,52 @@ def test_records_arrive_although_the_worker_dies(installation: Installation) -> 
     put(installation, "clicks", *second)
     installation.until("another worker goes on", lambda: set(records(installation, "copy")) >= {*first, *second}, 120)
     installation.until("the lag is known", lambda: "<1m" in installation.kubectl("get", "pipe", "clicks-to-copy"))
+
+
+@pytest.mark.nightly
+def test_a_pipe_that_is_created_again_while_no_worker_runs_starts_afresh(installation: Installation, tmp_path: Path) -> None:
+    config = json.loads(installation.kubectl("config", "view", "--raw", "--flatten", "--output=json"))
+
+    def pipe(*arguments: str, names: tuple[str, ...] = (), user: str | None = None, **spec) -> subprocess.CompletedProcess[str]:
+        config["users"][0]["user"]["as"] = user
+        (tmp_path / "kubeconfig").write_text(json.dumps(config))
+        spec = {"stream": "source", "to": {"stream": {"name": "twice"}}, **spec}
+        pipes = [{"apiVersion": "anabranch.dev/v1alpha1", "kind": "Pipe", "metadata": {"name": it}, "spec": spec} for it in names]
+        command = [binary(), "pipe", *arguments, "--namespace", installation.namespace]
+        env, text = {**os.environ, "KUBECONFIG": str(tmp_path / "kubeconfig")}, "\n---\n".join(map(json.dumps, pipes))
+        return subprocess.run(command, input=text, env=env, capture_output=True, text=True, timeout=60)
+
+    def scale_workers(replicas: int) -> None:
+        installation.kubectl("scale", "deployment", *worker, f"--replicas={replicas}")
+
+    def listed() -> list[str]:
+        url, key, secret = installation.access()
+        env = {**os.environ, "AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
+        command = [binary(), "pipe", "list", "--output", "json", "--endpoint-url", url]
+        return [it["PipeName"] for it in json.loads(subprocess.run(command, env=env, capture_output=True, check=True).stdout)]
+
+    worker, apply = ("--selector", "app.kubernetes.io/component=worker"), ("apply", "-f", "-")
+    for stream in ("source", "twice"):
+        installation.stream(stream, 1)
+    installation.kubectl("create", "role", "author", "--verb=get,create", "--resource=pipes")
+    installation.kubectl("create", "rolebinding", "author", "--role=author", "--user=author")
+    assert "denied request" in pipe(*apply, names=("again",), user="author").stderr
+    put(installation, "source", "1")
+    assert pipe(*apply, names=("again",), batch={"size": 1000}).stdout == "pipe/again created\n"
+    assert pipe(*apply, names=("gone",), paused=True).stdout == "pipe/gone created\n"
+    installation.until("the record arrives", lambda: records(installation, "twice") == ["1"] and "gone" in listed())
+    assert pipe(*apply, names=("again",)).stdout == "pipe/again changed\n"
+    assert "size" not in pipe("get", "again").stdout
+    replicas = installation.get("deployment", *worker)["items"][0]["spec"]["replicas"]
+    scale_workers(0)
+    try:
+        installation.until("no worker runs", lambda: not installation.get("pods", *worker)["items"])
+        assert [pipe("delete", name).returncode for name in ("again", "gone", "gone")] == [0, 0, 1]
+        installation.pipe("again", {"stream": "source", "to": {"stream": {"name": "twice"}}})
+    finally:
+        scale_workers(replicas)
+    installation.until("the new pipe starts afresh", lambda: records(installation, "twice") == ["1", "1"], 120)
+    installation.until("the deleted pipe is forgotten", lambda: "gone" not in listed())
 
 
 def test_a_pipe_may_be_there_before_its_stream(installation: Installation) -> None:

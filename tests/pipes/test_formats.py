@@ -24,10 +24,10 @@ SHARD = "shardId-000000000000"
 LEASE = {"owner": None, "epoch": 3, "from": "TrimHorizon", "start": "TrimHorizon", "generation": 0}
 
 
-def call(server: Server, operation: str, **body) -> dict:
+def call(server: Server, operation: str, key: tuple[str, str] = ("AKIDEXAMPLE", "secret"), region: str = REGION, **body) -> dict:
     headers = {"x-amz-target": f"Anabranch_20261201.{operation}", "content-type": "application/x-amz-json-1.1"}
     signed = AWSRequest("POST", f"{server.endpoint}/", headers, json.dumps(body).encode())
-    SigV4Auth(Credentials("AKIDEXAMPLE", "secret"), "kinesis", REGION).add_auth(signed)
+    SigV4Auth(Credentials(*key), "kinesis", region).add_auth(signed)
     with urllib.request.urlopen(urllib.request.Request(signed.url, signed.data, dict(signed.headers)), timeout=30) as response:
         return json.load(response)
 

@@ -124,7 +124,7 @@ PARTS = (
         "tools/setup/packages.sh pipes && tools/setup/packages.sh java && tools/setup/versitygw.sh && "
         "tools/setup/pytest.sh 3 pipes examples",
         Lane.WAITING,
-        (*SERVER, "tests/pipes", "tests/examples", "examples"),
+        (*SERVER, "tests/pipes", "tests/examples", "examples", "docs/pipe-apply.md"),
         BUILT,
     ),
     Part(

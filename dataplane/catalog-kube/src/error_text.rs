@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::iter::successors;
 
-/// The text of an error, followed by those of its sources.
+/// [`anabranch_domain::with_causes`] for errors of the Kubernetes client.
 pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     // These repeat their source, and `Api` adds a debug dump of it.
     let is_wrapper = |it: &(dyn Error + 'static)| {
@@ -13,11 +13,7 @@ pub fn with_causes(error: &(dyn Error + 'static)) -> String {
         )
     };
     let causes = successors(Some(error), |it| (*it).source());
-    let causes = causes.filter(|it| !is_wrapper(*it));
-    causes
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(": ")
+    anabranch_domain::join_causes(causes.filter(|it| !is_wrapper(*it)))
 }
 
 #[cfg(test)]

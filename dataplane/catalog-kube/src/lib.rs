@@ -63,7 +63,7 @@ use futures_util::future::BoxFuture;
 pub use issuer_keys::issuer_keys;
 pub use kube::Client;
 use kube::ResourceExt;
-pub use pipes::{PipeObject, Pipes};
+pub use pipes::Pipes;
 pub use pod_addresses::follow_pod_addresses;
 pub use recover::{ShardObjects, ShardOrigin};
 pub use release_tls::follow_tls_removal;

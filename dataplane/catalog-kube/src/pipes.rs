@@ -1,36 +1,37 @@
-//! Watches the pipes of a namespace and reads the Secrets that they use, and writes their status.
+//! The pipes of a namespace as a [`PipeCatalog`], with the Secrets that they use and their status.
+//!
+//! Invariant: each change is a request with the client's own identity, so the admission policy checks that identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use anabranch_catalog::pipes::api::portable;
+use anabranch_catalog::pipes::{
+    Applied, ApplyOutcome, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver,
+};
 use anabranch_crds::condition::{ConditionUpdate, record};
 use anabranch_crds::{DesiredPipe, Pipe, PipeStatus, Secrets, Time};
+use futures_util::future::BoxFuture;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::watcher::Config;
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 use tokio::join;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::follow_all;
+use super::{follow_all, with_causes};
 
 /// How long a changed Secret may go unnoticed. Only Secrets that a pipe names are read, so a watch of all is not possible.
 const SECRET_INTERVAL: Duration = Duration::from_secs(10);
-
-/// A `Pipe` object and its validated spec.
-#[derive(Clone, Debug, PartialEq)]
-pub struct PipeObject {
-    pub name: String,
-    /// `metadata.generation`.
-    pub generation: Option<i64>,
-    /// The error says what to write instead.
-    pub desired: Result<DesiredPipe, String>,
-    pub status: PipeStatus,
-}
+const BACKOFF: Duration = Duration::from_secs(1);
+const CONFLICTS_MAX: usize = 5;
+const FIELD_MANAGER: &str = "anabranch";
 
 /// Access to the pipes of one namespace.
 #[derive(Clone)]
@@ -38,6 +39,7 @@ pub struct Pipes {
     objects: kube::Api<Pipe>,
     guarded: kube::Api<DeserializeGuard<Pipe>>,
     secrets: kube::Api<Secret>,
+    reviews: kube::Api<SelfSubjectReview>,
 }
 
 impl Pipes {
@@ -46,18 +48,39 @@ impl Pipes {
             objects: kube::Api::namespaced(client.clone(), namespace),
             guarded: kube::Api::namespaced(client.clone(), namespace),
             secrets: kube::Api::namespaced(client.clone(), namespace),
+            reviews: kube::Api::all(client.clone()),
         }
     }
 
-    /// Calls `emit` with all pipes and their Secrets when one of them may have changed, until the future is dropped.
-    pub async fn follow(&self, emit: impl Fn(Vec<PipeObject>, Secrets)) {
+    /// The UID of the client's `ServiceAccount`. A restore of the namespace changes it together with the UIDs of all pipes, so
+    /// that no pipe counts as created again.
+    async fn scope(&self) -> Result<Option<String>, kube::Error> {
+        let (params, review) = (PostParams::default(), SelfSubjectReview::default());
+        match self.reviews.create(&params, &review).await {
+            Ok(review) => Ok(review.status.and_then(|it| it.user_info?.uid)),
+            Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn watch(&self, emit: PipeObserver<'_>) {
+        let scope = loop {
+            match self.scope().await {
+                Ok(scope) => break scope,
+                Err(error) => warn!(%error, "cannot read the identity of the worker, retrying"),
+            }
+            sleep(BACKOFF).await;
+        };
+        if scope.is_none() {
+            warn!("the worker has no UID: a pipe that is created again can keep its position");
+        }
         let (sender, receiver) = watch::channel(None);
         let watching = follow_all(
             self.guarded.clone(),
             Config::default(),
             "pipes",
             kube::ResourceExt::name_any,
-            read,
+            |pipe| read(pipe, scope.as_deref()),
             |all| {
                 sender.send_replace(Some(all.values().cloned().collect::<Vec<_>>()));
             },
@@ -68,7 +91,7 @@ impl Pipes {
     async fn add_secrets(
         &self,
         mut pipes: watch::Receiver<Option<Vec<PipeObject>>>,
-        emit: impl Fn(Vec<PipeObject>, Secrets),
+        emit: PipeObserver<'_>,
     ) {
         loop {
             let current = pipes.borrow_and_update().clone();
@@ -92,6 +115,44 @@ impl Pipes {
             }
         }
         Ok(secrets)
+    }
+
+    async fn apply_secret(
+        &self,
+        name: &str,
+        entries: BTreeMap<String, String>,
+    ) -> Result<Applied, kube::Error> {
+        let data = entries.into_iter();
+        let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
+        let mut secret = Secret::default();
+        (secret.metadata.name, secret.data) = (Some(name.to_owned()), Some(data.collect()));
+        let before = self.secrets.get_opt(name).await?;
+        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let after = (self.secrets.patch(name, &params, &Patch::Apply(&secret))).await?;
+        let outcome = ApplyOutcome::of(before.map(|it| it.data), &after.data);
+        Ok(Applied::new("secret", name, outcome))
+    }
+
+    /// Replaces the whole spec. A server-side apply would keep the fields that kubectl has set.
+    async fn apply_pipe(&self, pipe: &Pipe) -> Result<Applied, kube::Error> {
+        let (name, params) = (pipe.name_any(), PostParams::default());
+        let Some(before) = self.objects.get_opt(&name).await? else {
+            self.objects.create(&params, &portable(pipe)).await?;
+            return Ok(Applied::new("pipe", &name, ApplyOutcome::Created));
+        };
+        let mut after = before.clone();
+        after.spec.clone_from(&pipe.spec);
+        for (key, value) in pipe.labels() {
+            after.labels_mut().insert(key.clone(), value.clone());
+        }
+        for (key, value) in pipe.annotations() {
+            after.annotations_mut().insert(key.clone(), value.clone());
+        }
+        if after == before {
+            return Ok(Applied::new("pipe", &name, ApplyOutcome::Unchanged));
+        }
+        self.objects.replace(&name, &params, &after).await?;
+        Ok(Applied::new("pipe", &name, ApplyOutcome::Changed))
     }
 
     /// Writes what has changed in the status of a pipe. Returns the new status. `status` has its fields without the conditions
@@ -133,24 +194,83 @@ impl Pipes {
     }
 }
 
-fn read(guarded: &DeserializeGuard<Pipe>) -> PipeObject {
-    let (desired, status) = match &guarded.0 {
+impl PipeCatalog for Pipes {
+    fn list(&self) -> BoxFuture<'_, Result<Vec<PipeObject>, PipeCatalogError>> {
+        Box::pin(async {
+            let scope = self.uid_scope().await?;
+            let listed = self.guarded.list(&ListParams::default()).await;
+            let pipes = listed.map_err(catalog_error)?.items;
+            Ok(pipes.iter().map(|it| read(it, scope.as_deref())).collect())
+        })
+    }
+
+    fn follow<'a>(&'a self, observer: PipeObserver<'a>) -> BoxFuture<'a, ()> {
+        Box::pin(self.watch(observer))
+    }
+
+    /// One object after the other, Secrets first. After an error, the earlier ones stay applied.
+    fn apply(
+        &self,
+        pipes: Vec<Pipe>,
+        secrets: Secrets,
+    ) -> BoxFuture<'_, Result<Vec<Applied>, PipeCatalogError>> {
+        Box::pin(async move {
+            let mut applied = Vec::new();
+            for (name, entries) in secrets {
+                let result = self.apply_secret(&name, entries).await;
+                applied.push(result.map_err(catalog_error)?);
+            }
+            for pipe in &pipes {
+                let mut result = self.apply_pipe(pipe).await;
+                // The worker writes the status at any time.
+                for _ in 0..CONFLICTS_MAX {
+                    if matches!(&result, Err(kube::Error::Api(it)) if it.code == 409) {
+                        result = self.apply_pipe(pipe).await;
+                    }
+                }
+                applied.push(result.map_err(catalog_error)?);
+            }
+            Ok(applied)
+        })
+    }
+
+    fn delete(&self, name: String) -> BoxFuture<'_, Result<(), PipeCatalogError>> {
+        Box::pin(async move {
+            match self.guarded.delete(&name, &DeleteParams::default()).await {
+                Err(kube::Error::Api(it)) if it.code == 404 => {
+                    Err(PipeCatalogError::NotFound(name))
+                }
+                deleted => deleted.map(drop).map_err(catalog_error),
+            }
+        })
+    }
+
+    fn uid_scope(&self) -> BoxFuture<'_, Result<Option<String>, PipeCatalogError>> {
+        Box::pin(async { self.scope().await.map_err(catalog_error) })
+    }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn catalog_error(error: kube::Error) -> PipeCatalogError {
+    let text = with_causes(&error);
+    match error {
+        kube::Error::Api(it) if matches!(it.code, 400..=404 | 422) => {
+            PipeCatalogError::Rejected(text)
+        }
+        _ => PipeCatalogError::Unavailable(text),
+    }
+}
+
+fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
+    match &guarded.0 {
         Ok(pipe) => {
-            let desired = DesiredPipe::of(pipe).map_err(|error| error.to_string());
-            (desired, pipe.status.clone().unwrap_or_default())
+            let uid = scope.zip(pipe.uid());
+            PipeObject::new(pipe.clone(), uid.map(|(scope, id)| format!("{scope}/{id}")))
         }
-        Err(error) => {
-            let problem = format!(
-                "this release cannot read the pipe, which may be that of a later one: {error}"
-            );
-            (Err(problem), PipeStatus::default())
-        }
-    };
-    PipeObject {
-        name: guarded.name_any(),
-        generation: guarded.meta().generation,
-        desired,
-        status,
+        Err(error) => PipeObject {
+            generation: guarded.meta().generation,
+            ..PipeObject::unreadable(guarded.name_any(), error)
+        },
     }
 }
 

@@ -8,6 +8,7 @@ pub mod autoscaler;
 mod changes;
 mod local;
 pub mod manifests;
+pub mod pipes;
 mod resharding;
 mod shard_limits;
 pub mod tasks;

@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{CallError, Credentials, Endpoint, Scheme, Subscription, trust};
-use crate::connection::{Connections, Protocol, SendError, Sender};
+use crate::connection::{Buffers, Connections, Protocol, SendError, Sender};
 
 /// The longest accepted response: 10 MiB of records as base64, with room for the JSON around them.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
@@ -60,6 +60,12 @@ impl Operation {
     pub const UPDATE_PIPE: Self = Self::own(pipe_state::UPDATE_PIPE);
     /// Returns what the pipes do.
     pub const LIST_PIPES: Self = Self::own("ListPipes");
+    /// Creates or changes pipes of a single server.
+    pub const APPLY_PIPES: Self = Self::own("ApplyPipes");
+    /// Deletes a pipe that was applied to a single server.
+    pub const DELETE_PIPE: Self = Self::own("DeletePipe");
+    /// Returns the manifests of a single server's pipes.
+    pub const GET_PIPES: Self = Self::own("GetPipes");
     /// Returns the shard pods, their disks and their replicas.
     pub const LIST_POD_STATUS: Self = Self::own("ListPodStatus");
     /// Returns what all streams do, and what is wrong.
@@ -214,10 +220,18 @@ impl Kinesis {
 
     /// Calls `SubscribeToShard` and returns the open event stream.
     pub async fn subscribe<I: Serialize>(&self, input: &I) -> Result<Subscription, CallError> {
+        self.subscribe_with(input, Buffers::Large).await
+    }
+
+    pub(crate) async fn subscribe_with<I: Serialize>(
+        &self,
+        input: &I,
+        buffers: Buffers,
+    ) -> Result<Subscription, CallError> {
         let operation = Action::SubscribeToShard.into();
         let body = anabranch_wire::encode_request(self.codec, input);
         let opening = async {
-            let (response, sender) = self.open(operation, body).await?;
+            let (response, sender) = self.open(operation, body, buffers).await?;
             if response.status().is_success() {
                 // The subscription owns the connection, which does not return to the pool.
                 return Ok(Subscription::new(response.into_body(), sender, self.codec));
@@ -267,7 +281,7 @@ impl Kinesis {
         body: Bytes,
     ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
-            let (response, sender) = self.open(operation, body).await?;
+            let (response, sender) = self.open(operation, body, Buffers::Large).await?;
             let (head, body) = self.read(operation, response, sender).await?;
             if head.status.is_success() {
                 Ok(Response::from_parts(head, body))
@@ -297,10 +311,11 @@ impl Kinesis {
         &self,
         operation: Operation,
         body: Bytes,
+        buffers: Buffers,
     ) -> Result<(Response<Incoming>, Sender), CallError> {
         let request = self.request(operation, body)?;
         self.connections
-            .send(request)
+            .send(request, buffers)
             .await
             .map_err(|error| match error {
                 SendError::Connect(reason) => CallError::Connect {

@@ -38,6 +38,7 @@
 pub mod access;
 pub mod autoscale;
 pub mod catalog;
+mod error_text;
 pub mod feature_level;
 pub mod hash_key;
 pub mod health;
@@ -62,6 +63,7 @@ pub mod shard_state;
 pub mod throttle;
 pub mod time;
 
+pub use error_text::{join_causes, with_causes};
 pub use hash_key::{HashKey, HashKeyRange};
 pub use high_watermark::HighWatermark;
 pub use ids::{ShardUid, StreamUid};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
+use anabranch_catalog::pipes::PipeCatalog;
 use anabranch_consumers::{ConsumerLag, LagCache, measure};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
@@ -20,6 +21,8 @@ use crate::token_keys::TokenKeys;
 pub struct Services {
     /// Streams, shards and consumers. Its snapshots also contain the configured limits.
     pub catalog: Arc<dyn Catalog>,
+    /// The pipes of a single server. `None` in a cluster, where the admission policy has to see the author of a pipe.
+    pub pipes: Option<Arc<dyn PipeCatalog>>,
     /// The open `SubscribeToShard` streams of this process.
     pub subscriptions: Arc<Subscriptions>,
     /// Encrypts and decrypts shard iterators and page tokens.

@@ -1,10 +1,10 @@
 //! A pipe with the Secrets that it uses, so that a changed password restarts exactly the pipes that need it.
 
-use anabranch_crds::desired_pipe::Target;
 use anabranch_crds::{DesiredPipe, Secrets};
 
 use crate::connection::Connector;
 use crate::environment::Environment;
+use crate::filter::Filter;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConfiguredPipe {
@@ -22,24 +22,17 @@ impl ConfiguredPipe {
         }
     }
 
+    /// Finds the errors in a manifest that its schema cannot. The error says what to write instead.
+    pub fn check(pipe: &DesiredPipe) -> Result<(), String> {
+        Filter::parse(&pipe.filter).map(drop)
+    }
+
     pub(crate) fn connector<'a>(&'a self, environment: &'a Environment) -> Connector<'a> {
         Connector::new(&self.secrets, &environment.connections)
     }
 
     /// The member of `to` in the manifest.
     pub(crate) fn target_name(&self) -> &'static str {
-        match self.pipe.target {
-            Target::Function(_) => "function",
-            Target::Http(_) => "http",
-            Target::Webhook(_) => "webhook",
-            Target::Sns(_) => "sns",
-            Target::Alertmanager(_) => "alertmanager",
-            Target::Stream(_) => "stream",
-            Target::S3(_) => "s3",
-            Target::Postgres(_) => "postgresql",
-            Target::OpenSearch(_) => "opensearch",
-            Target::Iceberg(_) => "iceberg",
-            Target::Redshift(_) => "redshift",
-        }
+        self.pipe.target.name()
     }
 }

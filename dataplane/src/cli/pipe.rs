@@ -1,17 +1,21 @@
 //! `anabranch pipe`: runs a pipe on this machine, and controls pipes that run elsewhere.
 
+mod catalog;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::command::{
-    ClientArgs, Destination, Failure, Outcome, OutputArgs, group_digits, parse_duration, print_line,
+    ClientArgs, Destination, Failure, Outcome, OutputArgs, group_digits, parse_duration,
+    print_line, print_message,
 };
 use anabranch_client::{Operation, POSITION_FORMATS, Position, rfc3339, timestamp};
 use anabranch_crds::{DesiredPipe, Manifests, Pipe};
 use anabranch_pipes::{
-    ConfiguredPipe, PipeState, Preview, PreviewedRecord, preview, replay, replay_to_pipe,
+    ConfiguredPipe, Environment, PipeState, Preview, PreviewedRecord, preview, replay,
+    replay_to_pipe, start_of_replay,
 };
 use anabranch_process::{LogFormat, LogOptions, logging};
 use anabranch_status::shapes::PipeList;
@@ -22,7 +26,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::pipes::{LocalPipes, follow_health};
+use crate::pipes::{LocalFunctions, LocalWorker, follow_health};
 
 /// Send the records of a stream to a function, a database or another target
 ///
@@ -85,6 +89,10 @@ Examples:
   The pipes of a manifest, as in a cluster:
     anabranch pipe -f pipes.yaml
 
+  Let a single server run them, also after its restart:
+    anabranch pipe apply -f pipes.yaml --data-dir /var/lib/anabranch
+    anabranch pipe list
+
   See what they would do with ten records, without an effect:
     anabranch pipe try -f pipes.yaml --records 10
 
@@ -100,6 +108,14 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 enum PipeCommand {
+    /// Create or change pipes on a single server
+    ///
+    /// The server stores and runs them. The command needs the file admin-key of the server's data directory.
+    Apply(catalog::ApplyArgs),
+    /// List the pipes of a server with their states
+    List(catalog::ListArgs),
+    /// Print the manifests of a single server's pipes, without their Secrets
+    Get(catalog::GetArgs),
     /// Dry run: show what a pipe would do with the first records
     ///
     /// Checks the filter, the target and each record. A function that transforms records is called. Nothing is written.
@@ -119,8 +135,10 @@ enum PipeCommand {
     /// With --pipe, the running pipe delivers its own dead letters to its target. With a dead-letter stream, the records
     /// go back into their source streams, where all consumers see them again.
     Replay(ReplayArgs),
-    /// Delete the position and the status of a pipe that no longer runs
-    Delete(ControlArgs),
+    /// Delete a pipe with its position
+    ///
+    /// An applied pipe needs the file admin-key. Any other pipe must no longer run.
+    Delete(catalog::DeleteArgs),
 }
 
 #[derive(Debug, Args)]
@@ -166,12 +184,18 @@ struct ReplayArgs {
     /// Where to start: after an earlier replay, its time
     #[arg(long, value_name = POSITION_FORMATS, default_value = "trim-horizon")]
     from: Position,
+    /// With `upsert`, let dead letters replace newer rows or documents with their keys
+    #[arg(long, requires = "pipe", conflicts_with = "stream")]
+    overwrite: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
 
 pub(super) async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
     match args.command {
+        Some(PipeCommand::Apply(args)) => catalog::apply(args).await,
+        Some(PipeCommand::List(args)) => catalog::list(args).await,
+        Some(PipeCommand::Get(args)) => catalog::get(args).await,
         Some(PipeCommand::Try(args)) => try_pipes(args).await,
         Some(PipeCommand::Pause(control)) => set_paused(&control, true).await,
         Some(PipeCommand::Resume(control)) => set_paused(&control, false).await,
@@ -181,7 +205,7 @@ pub(super) async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
             Some(pipe) => replay_in_pipe(pipe, &replay).await,
             None => replay_failures(replay).await,
         },
-        Some(PipeCommand::Delete(control)) => delete_pipe(&control).await,
+        Some(PipeCommand::Delete(args)) => catalog::delete(args).await,
         None => run_pipes(args).await,
     }
 }
@@ -195,22 +219,31 @@ fn read(file: &Path) -> Result<Manifests, Failure> {
     Ok(manifests)
 }
 
+/// Opens the Runtime API of each function, until `stop` is cancelled.
+async fn environment(
+    pipes: &[DesiredPipe],
+    client: &ClientArgs,
+    runtime_api: SocketAddr,
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) -> Result<Environment, Failure> {
+    let kinesis = Arc::new(client.connect()?);
+    let mut functions = LocalFunctions::new(runtime_api, tasks, stop);
+    for pipe in pipes {
+        functions.open(pipe, None).await?;
+    }
+    Ok(functions.environment(&kinesis)?)
+}
+
 async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
-    let manifests = read(&args.file)?;
-    let pipes = LocalPipes {
-        kinesis: Arc::new(args.client.connect()?),
-        group: String::new(),
-        pipes: manifests.pipes,
-        secrets: manifests.secrets,
-        runtime_api: args.runtime_api,
-    };
+    let Manifests { pipes, secrets, .. } = read(&args.file)?;
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-    let environment = Arc::new(pipes.environment(&tasks, &stop).await?);
+    let opening = environment(&pipes, &args.client, args.runtime_api, (&tasks, &stop));
+    let environment = Arc::new(opening.await?);
     let mut is_refused = false;
-    for pipe in pipes.pipes {
+    for pipe in pipes {
         let (name, stream) = (pipe.name.clone(), pipe.stream.clone());
         print_line(&format!("{name}: the first records of {stream}"))?;
-        let pipe = ConfiguredPipe::new(pipe, &pipes.secrets);
+        let pipe = ConfiguredPipe::new(pipe, &secrets);
         let show = |record: PreviewedRecord| {
             is_refused |= matches!(record.preview, Preview::Refused(_));
             let data = String::from_utf8_lossy(&record.data);
@@ -227,7 +260,9 @@ async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
             let _ = print_line(&format!("{shard} {number} {data}\n    {result}"));
         };
         let previewed = preview(&pipe, &environment, args.records, show).await;
-        previewed.map_err(|error| Failure::Other(anyhow::anyhow!("{name}: {error}")))?;
+        if let Some(warning) = previewed.map_err(|error| anyhow::anyhow!("{name}: {error}"))? {
+            print_message(&format!("warning: {name}: {warning}"));
+        }
     }
     Ok(if is_refused {
         Outcome::Partly
@@ -249,20 +284,14 @@ async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
         format: LogFormat::Text,
         filter: args.log.clone(),
     })?;
-    let names: Vec<_> = manifests
-        .pipes
-        .iter()
-        .map(|pipe| pipe.name.as_str())
-        .collect();
-    let pipes = LocalPipes {
-        kinesis: Arc::new(args.client.connect()?),
-        group: names.join(","),
-        pipes: manifests.pipes,
-        secrets: manifests.secrets,
-        runtime_api: args.runtime_api,
-    };
+    let Manifests { pipes, secrets, .. } = manifests;
+    let names: Vec<_> = pipes.iter().map(|pipe| pipe.name.as_str()).collect();
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-    let reports = pipes.start(&tasks, stop.clone()).await?.reports;
+    let opening = environment(&pipes, &args.client, args.runtime_api, (&tasks, &stop));
+    let worker = LocalWorker::start(&names.join(","), opening.await?, &tasks, &stop);
+    let configure = |pipe| Arc::new(ConfiguredPipe::new(pipe, &secrets));
+    worker.replace(pipes.into_iter().map(configure).collect());
+    let reports = Arc::clone(&worker.reports);
     let output = args.output;
     let showing = follow_health(Arc::clone(&reports), |name, health| {
         output.print_status(&format!("{name}: {}", health.state));
@@ -370,15 +399,6 @@ async fn send(
     Ok(Outcome::Done)
 }
 
-async fn delete_pipe(args: &ControlArgs) -> Result<Outcome, Failure> {
-    let state = PipeState::new(Arc::new(args.client.connect()?));
-    let now = timestamp(SystemTime::now()).as_millis();
-    let deleted = state.delete_pipe(&args.pipe, now).await;
-    deleted.map_err(|error| Failure::Other(anyhow::Error::new(error)))?;
-    print_line(&format!("{} is deleted", args.pipe))?;
-    Ok(Outcome::Done)
-}
-
 async fn replay_in_pipe(pipe: &str, args: &ReplayArgs) -> Result<Outcome, Failure> {
     let from = match args.from.clone().resolve(SystemTime::now()) {
         Position::TrimHorizon => 0,
@@ -387,11 +407,21 @@ async fn replay_in_pipe(pipe: &str, args: &ReplayArgs) -> Result<Outcome, Failur
     };
     let state = PipeState::new(Arc::new(args.client.connect()?));
     let failed = |error: String| Failure::Other(anyhow::Error::msg(error));
-    let (result, until) = replay_to_pipe(&state, pipe, from).await.map_err(failed)?;
+    let replayed = replay_to_pipe(&state, pipe, from, args.overwrite).await;
+    let (result, until) = replayed.map_err(failed)?;
     let [delivered, rejected] = [result.delivered, result.rejected].map(group_digits);
-    let counts = format!("{delivered} records delivered, {rejected} dead-lettered again");
-    if let Some(error) = result.error {
-        return Err(failed(format!("{error} ({counts})")));
+    let mut counts = format!("{delivered} records delivered, {rejected} dead-lettered again");
+    if result.was_interrupted {
+        counts.push_str(", or more just before an interruption");
+    }
+    match result.error {
+        Some(error) if result.can_continue => {
+            let from = start_of_replay(from);
+            let advice = format!("to continue without duplicates, use --from {from}");
+            return Err(failed(format!("{error} ({counts}; {advice})")));
+        }
+        Some(error) => return Err(failed(error)),
+        None => {}
     }
     let until = rfc3339(Timestamp(until));
     // A closed output must not turn a partial replay into a success.

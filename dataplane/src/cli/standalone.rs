@@ -131,12 +131,8 @@ pub(super) struct StorageArgs {
     #[arg(long, value_name = "DIR", env = "ANABRANCH_MANIFESTS")]
     manifests: Option<PathBuf>,
 
-    /// Start, change and stop pipes when their manifests or Secrets change, without a restart
-    #[arg(long, env = "ANABRANCH_WATCH_PIPES", requires = "manifests")]
-    watch_pipes: bool,
-
     /// Address for the function of the first pipe in the manifests: start it with AWS_LAMBDA_RUNTIME_API set to this. Each
-    /// further function uses the next port
+    /// further function uses the next port. Those of applied pipes begin 100 ports higher
     #[arg(long, value_name = "HOST:PORT", env = "ANABRANCH_RUNTIME_API", default_value = "127.0.0.1:9001", value_parser = parse_listen)]
     runtime_api: SocketAddr,
 
@@ -405,7 +401,6 @@ impl StandaloneArgs {
             console: self.listeners.console(),
             data_dir: self.storage.data_dir.clone(),
             manifests: self.storage.manifests.clone(),
-            watch_pipes: self.storage.watch_pipes,
             runtime_api: self.storage.runtime_api,
             autoscaling: !self.autoscaling.no_autoscaling,
             authentication: self.access.authentication()?,

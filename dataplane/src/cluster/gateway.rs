@@ -76,6 +76,7 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let authenticator =
         create_authenticator(&options, &services, &client, &state_cache, &process).await?;
     let gateway = Arc::new(Gateway {
+        admin_key: None,
         services: Arc::clone(&services),
         authenticator,
         bodies: BodyBudget::new(
@@ -188,6 +189,7 @@ async fn services(
     let token_key = follow_token_key(path, secret, delay, cache, process).await?;
     Ok(Arc::new(Services {
         catalog: Arc::clone(catalog) as Arc<dyn Catalog>,
+        pipes: None,
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
         token_key,
         states: Arc::clone(&shards) as Arc<dyn StateClient>,

@@ -9,6 +9,7 @@ mod gateway;
 mod generated_secrets;
 mod options;
 pub(crate) mod pipe_metrics;
+mod pipe_status;
 mod process;
 mod shard_pod;
 mod state_cache;

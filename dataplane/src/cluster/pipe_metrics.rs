@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use anabranch_net::{ClientTimeouts, Connections};
-use anabranch_pipes::Reports;
+use anabranch_pipes::{PipeRole, Reports};
 use anabranch_process::Admin;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
@@ -55,19 +55,22 @@ impl PipeMetrics {
         Ok(metrics)
     }
 
-    /// Takes over what the pipes of this worker report. Pipes that it no longer runs disappear.
+    /// Takes over what the pipes of this worker report. Only the owner of a pipe says whether it is ready.
     fn update(&self, reports: &Reports) {
         self.ready.reset();
         self.sent.reset();
         self.given_up.reset();
         self.unmapped.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = reports.values().filter(|it| it.role() != PipeRole::None);
         self.pipes
-            .set(i64::try_from(reports.len()).unwrap_or(i64::MAX));
+            .set(i64::try_from(running.count()).unwrap_or(i64::MAX));
         for (pipe, report) in &*reports {
             let (labels, health) = (&[pipe.as_str()], report.health());
-            let ready = self.ready.with_label_values(labels);
-            ready.set(i64::from(health.is_ready()));
+            if report.is_owner() {
+                let ready = self.ready.with_label_values(labels);
+                ready.set(i64::from(health.is_ready()));
+            }
             self.sent.with_label_values(labels).inc_by(health.sent);
             let given_up = self.given_up.with_label_values(labels);
             given_up.inc_by(health.given_up);

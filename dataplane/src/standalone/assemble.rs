@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_catalog::pipes::{LocalPipeCatalog, PipeCatalog};
 use anabranch_catalog::{Catalog as _, LocalCatalog};
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::Manifests;
@@ -40,6 +41,7 @@ pub(crate) struct Components {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) served: Arc<ServedShards>,
     pub(crate) services: Arc<Services>,
+    pub(crate) pipes: Arc<LocalPipeCatalog>,
     pub(crate) keeper: ClockKeeper,
     pub(crate) registry: Registry,
     pub(crate) store_metrics: StoreMetrics,
@@ -140,8 +142,12 @@ pub(super) async fn assemble_on(
         guarded,
         &registry,
     )?);
+    let first_port = options.runtime_api.port();
+    let pipes = LocalPipeCatalog::open(Arc::clone(&store), Arc::clone(&entropy), first_port);
+    let pipes = Arc::new(pipes.context("read the pipes")?);
     let services = Services {
         catalog: Arc::new(catalog),
+        pipes: Some(Arc::clone(&pipes) as Arc<dyn PipeCatalog>),
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
         token_key: Arc::new(token_key(&*store, &*entropy).await?.into()),
         keys,
@@ -159,6 +165,7 @@ pub(super) async fn assemble_on(
         store,
         served,
         services: Arc::new(services),
+        pipes,
         keeper,
         consumer_metrics: ConsumerMetrics::register(&registry)?,
         registry,

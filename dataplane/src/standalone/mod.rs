@@ -3,6 +3,7 @@
 //! Opens the data directory, builds all components, serves requests, and stops the components in reverse order.
 //! Invariant: acknowledged writes survive a stop.
 
+pub(crate) mod admin_key;
 pub(crate) mod assemble;
 pub(crate) mod clock;
 pub(crate) mod limits;
@@ -10,7 +11,7 @@ mod migrating;
 #[cfg(test)]
 mod model_test;
 pub(crate) mod options;
-mod pipe_manifests;
+mod pipe_runner;
 #[cfg(test)]
 mod position_test;
 pub(crate) mod retention;
@@ -68,15 +69,16 @@ async fn start(
         completed.context("complete the restore")?;
     }
     restore::warn_of_copy(&options.data_dir, &components.served.registry);
+    if let Some(manifests) = &manifests {
+        let adding = components.pipes.add_files(manifests);
+        adding.await.context("add the pipes of the manifests")?;
+    }
     let server = serve::RunningServer::start(options, &components).await?;
     if let Some(manifests) = &manifests {
         apply_manifests(manifests, &components).await?;
     }
-    let manifests = manifests.unwrap_or_default();
-    server
-        .run_pipes(options, &manifests, &components.registry)
-        .await?;
-    let desired_streams = manifests.streams;
+    server.run_pipes(options, &components).await?;
+    let desired_streams = manifests.unwrap_or_default().streams;
     if options.autoscaling {
         server.autoscale(options, &components, desired_streams.clone())?;
     }

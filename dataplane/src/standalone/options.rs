@@ -27,8 +27,6 @@ pub struct StandaloneOptions {
     pub data_dir: PathBuf,
     /// A directory of `DataStream` and `Pipe` manifests (multi-document YAML) to apply at startup, like `kubectl apply`.
     pub manifests: Option<PathBuf>,
-    /// Whether changed pipes and Secrets in `manifests` apply without a restart.
-    pub watch_pipes: bool,
     /// Address of the Runtime API for the first function in the manifests. Each further one uses the next port.
     pub runtime_api: SocketAddr,
     /// Whether to split and merge shards according to load. Applies to on-demand streams and manifests with

@@ -10,10 +10,11 @@ use anabranch_catalog::{Autoscaler, Executor, Reconciler, manifests};
 use anabranch_client::{Credentials, Endpoint, Kinesis};
 use anabranch_console::{Console, TokenReviewer};
 use anabranch_consumers::{ConsumerLag, ConsumerMonitor, known_lags};
-use anabranch_crds::{DesiredStream, Manifests};
+use anabranch_crds::DesiredStream;
 use anabranch_domain::AccountId;
 use anabranch_gateway::{
-    Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, Services, store_positions,
+    AdminKey, Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, Services,
+    store_positions,
 };
 use anabranch_net::{
     CertificateMetrics, ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile,
@@ -30,9 +31,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use super::{StandaloneOptions, pipe_manifests, retention, scrubbing, series_gc};
+use super::pipe_runner::PipeRunner;
+use super::{StandaloneOptions, admin_key, retention, scrubbing, series_gc};
 use crate::cluster::pipe_metrics;
-use crate::pipes::{LocalPipes, follow_health};
+use crate::pipes::LocalFunctions;
 use crate::standalone::assemble::{Components, stored_shards};
 use crate::standalone::options::{Authentication, ConsoleMode, ConsoleOptions};
 use crate::standalone::web_identity::web_identity;
@@ -208,50 +210,29 @@ impl RunningServer {
         Ok(())
     }
 
-    /// Runs the pipes of the manifests.
+    /// Runs the pipes of the catalog.
     pub(super) async fn run_pipes(
         &self,
         options: &StandaloneOptions,
-        manifests: &Manifests,
-        registry: &Registry,
+        components: &Components,
     ) -> anyhow::Result<()> {
-        let watched = options.manifests.clone().filter(|_| options.watch_pipes);
-        if manifests.pipes.is_empty() && watched.is_none() {
-            return Ok(());
-        }
         let endpoint: Endpoint = format!("http://{}", local(self.listening))
             .parse()
             .map_err(anyhow::Error::msg)?;
         let own_key = self.own_key.clone();
         let kinesis = Kinesis::connect(endpoint, &options.region, own_key);
-        let pipes = LocalPipes {
+        let (tasks, stop) = (self.pipe_tasks.clone(), self.stop_pipes.clone());
+        let runner = PipeRunner {
+            catalog: Arc::clone(&components.pipes),
             kinesis: Arc::new(kinesis.map_err(anyhow::Error::msg)?),
-            pipes: manifests.pipes.clone(),
-            secrets: manifests.secrets.clone(),
-            runtime_api: options.runtime_api,
-            group: "standalone".to_owned(),
+            functions: LocalFunctions::new(options.runtime_api, &tasks, &stop),
+            registry: components.registry.clone(),
+            update_metrics: Arc::clone(&self.update_pipe_metrics),
+            tasks,
+            stop,
+            worker: None,
         };
-        let starting = pipes.start(&self.pipe_tasks, self.stop_pipes.clone());
-        let running = starting.await?;
-        let reports = Arc::clone(&running.reports);
-        let update = pipe_metrics::register(registry, Arc::clone(&reports))?;
-        self.update_pipe_metrics.get_or_init(|| update);
-        if let Some(path) = watched {
-            let applied = (manifests.pipes.clone(), manifests.secrets.clone());
-            let following = pipe_manifests::follow(path, applied, running);
-            let ends = self.stop_pipes.clone();
-            self.tasks.spawn(ends.run_until_cancelled_owned(following));
-        }
-        let logging = follow_health(reports, |pipe, health| {
-            if health.is_ready() {
-                info!(pipe, state = health.state, "pipe");
-            } else {
-                warn!(pipe, state = health.state, "pipe");
-            }
-        });
-        let ends = self.stop_pipes.clone();
-        self.tasks.spawn(ends.run_until_cancelled_owned(logging));
-        Ok(())
+        runner.start().await
     }
 
     /// Applies the shard settings of the manifests, also to shards that are created later.
@@ -409,7 +390,14 @@ fn gateway(
     components: &Components,
     authenticator: Authenticator,
 ) -> Gateway {
+    // A full disk must not keep the server from starting.
+    let secret = admin_key::read_or_create(&options.data_dir, &*components.services.entropy);
+    let secret = secret.inspect_err(|error| {
+        let path = options.data_dir.join(admin_key::FILE);
+        warn!(path = %path.display(), %error, "no admin key, so pipes cannot be changed");
+    });
     Gateway {
+        admin_key: (secret.ok()).map(|secret| AdminKey::new(&secret, options.clock_skew_max)),
         services: Arc::clone(&components.services),
         authenticator,
         bounds: bounds(&components.services),

@@ -142,6 +142,8 @@ fn catalog_keys() {
             "installation",
             CatalogKey::Installation("token-key".to_owned()),
         ),
+        ("pipe", CatalogKey::Pipe("orders".to_owned())),
+        ("secret", CatalogKey::Secret("database".to_owned())),
     ];
     for (name, key) in keys {
         let bytes = unchanged(&format!("key-catalog-{name}"), &key.encode());

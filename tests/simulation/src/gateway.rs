@@ -86,6 +86,7 @@ impl Gateway {
         let shards = Arc::new(remote_shards(pods));
         let services = Services {
             catalog: catalog as Arc<dyn Catalog>,
+            pipes: None,
             subscriptions: Subscriptions::new(16),
             // Shared by all gateways, so that an iterator works with each of them.
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),

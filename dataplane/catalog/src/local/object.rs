@@ -58,7 +58,7 @@ impl StreamNames {
             CatalogKey::Reshard(stream, number) => {
                 Some(ObjectKey::Reshard(name(stream)?, ReshardId::new(*number)))
             }
-            CatalogKey::Installation(_) => None,
+            CatalogKey::Installation(_) | CatalogKey::Pipe(_) | CatalogKey::Secret(_) => None,
         }
     }
 }

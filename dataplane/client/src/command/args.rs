@@ -80,6 +80,11 @@ impl ClientArgs {
         Ok(self.connect_with(signer)?.expecting_rotation())
     }
 
+    /// Creates a client that ignores the credentials and the region of the user.
+    pub fn connect_as(&self, credentials: Credentials, region: &str) -> Result<Kinesis, Failure> {
+        self.connect_with(Signer::new(credentials.into(), Scope::kinesis(region)))
+    }
+
     fn connect_with(&self, signer: Signer) -> Result<Kinesis, Failure> {
         let endpoint = self.endpoint()?;
         let tls = match endpoint.scheme() {

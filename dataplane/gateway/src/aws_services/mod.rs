@@ -19,7 +19,7 @@ pub(crate) use compression::decompress;
 pub(crate) use tables::check_table;
 pub use tables::send as send_to_tables;
 
-use crate::own_operations::{self, OwnOperation};
+use crate::own_operations::{self, CatalogOperation, OwnOperation};
 use crate::services::Services;
 
 const PUT_METRIC_DATA: &str = "cloudwatch:PutMetricData";
@@ -36,7 +36,8 @@ pub(crate) fn operation_name(call: &ServiceCall) -> Option<&'static str> {
         (Service::CloudWatch, "PutMetricData") => Some(PUT_METRIC_DATA),
         (Service::Sts, "GetCallerIdentity") => Some(GET_CALLER_IDENTITY),
         (Service::Sts, "AssumeRoleWithWebIdentity") => Some(ASSUME_ROLE),
-        (Service::Kinesis, name) => OwnOperation::from_name(name).map(OwnOperation::permission),
+        (Service::Kinesis, name) => (OwnOperation::from_name(name).map(OwnOperation::permission))
+            .or_else(|| CatalogOperation::from_name(name).map(CatalogOperation::label)),
         _ => None,
     }
 }
@@ -68,6 +69,9 @@ pub(crate) async fn execute(
             "Roles are assumed with AssumeRoleWithWebIdentity.",
         )),
         Service::Kinesis => {
+            if let Some(operation) = CatalogOperation::from_name(&call.operation) {
+                return Err(operation.deny(services, caller, &body).await);
+            }
             let operation = OwnOperation::from_name(&call.operation);
             let operation =
                 operation.ok_or_else(|| not_offered(call, "Use a newer version of the server."))?;

@@ -221,6 +221,7 @@ mod tests {
         let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
         let services = Services {
             catalog: Arc::new(catalog.expect("opened")),
+            pipes: None,
             subscriptions: Subscriptions::new(1),
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             keys: Arc::new(KeyFile::none()),

@@ -23,19 +23,21 @@ use hyper::body::Incoming;
 use hyper::service::Service as HyperService;
 use tracing::{Instrument, debug, info_span, warn};
 
-use super::{RequestId, body, respond};
+use super::{AdminKey, RequestId, body, respond};
 use crate::aws_services;
 use crate::http::admission::BodyBudget;
 use crate::http::authenticate::Authenticator;
 use crate::http::body::BodyError;
 use crate::operations;
-use crate::own_operations::{self, OwnOperation};
+use crate::own_operations::{self, CatalogOperation, OwnOperation};
 use crate::services::Services;
 
 /// Handles the requests of all connections.
 pub struct Gateway {
     pub services: Arc<Services>,
     pub authenticator: Authenticator,
+    /// Allows all own operations, and is the only key that changes pipes.
+    pub admin_key: Option<AdminKey>,
     /// Memory budget for request bodies.
     pub bodies: BodyBudget,
     /// Configurable limits on the members of a request.
@@ -162,6 +164,11 @@ impl Gateway {
                 return aws_services::assume_role(services, authenticator, call, &decompressed?);
             }
             let now = self.services.now();
+            if let (Some(key), Service::Kinesis) = (&self.admin_key, call.service)
+                && key.has_signed(parts, body, now)?
+            {
+                return self.serve_admin(call, decompressed?).await;
+            }
             let caller = self
                 .authenticator
                 .authenticate(call.service, parts, body, now)?;
@@ -171,6 +178,20 @@ impl Gateway {
             summary.error = Some(error.kind);
             call.error(&error)
         })
+    }
+
+    /// Responds to an own operation that is signed with the admin key.
+    async fn serve_admin(
+        &self,
+        call: &ServiceCall,
+        body: Bytes,
+    ) -> Result<protocol::Response, ApiError> {
+        if let Some(operation) = CatalogOperation::from_name(&call.operation) {
+            let output = operation.execute(&self.services, &body).await?;
+            return Ok(call.success(output, ""));
+        }
+        let caller = Caller::root(self.services.snapshot().account.id);
+        aws_services::execute(&self.services, &caller, call, body).await
     }
 
     async fn act(

@@ -3,6 +3,7 @@
 //! Invariant: no byte of a body is buffered before the memory budget admits it, and every body has a size limit and a
 //! timeout.
 
+mod admin_key;
 mod admission;
 mod authenticate;
 mod body;
@@ -10,6 +11,7 @@ mod handler;
 mod request_id;
 mod respond;
 
+pub use admin_key::AdminKey;
 pub use admission::BodyBudget;
 pub use authenticate::Authenticator;
 pub use handler::{Gateway, is_read_only};

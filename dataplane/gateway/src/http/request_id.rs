@@ -49,17 +49,8 @@ impl fmt::Display for RequestId {
 
 /// Formats a random UUID: RFC 9562, version 4.
 fn format_uuid_v4(random: u128) -> String {
-    let uuid = (random & !(0xf << 76) & !(0b11 << 62)) | (0x4 << 76) | (0b10 << 62);
-    let mut digits = [0; 32];
-    hex::encode_to_slice(uuid.to_be_bytes(), &mut digits).expect("32 digits for 16 bytes");
-    let digits = str::from_utf8(&digits).expect("hex digits are text");
-    let mut text = String::with_capacity(36);
-    text.push_str(&digits[..8]);
-    for group in [8..12, 12..16, 16..20, 20..32] {
-        text.push('-');
-        text.push_str(&digits[group]);
-    }
-    text
+    let uuid = uuid::Builder::from_random_bytes(random.to_be_bytes());
+    uuid.as_uuid().to_string()
 }
 
 #[cfg(test)]

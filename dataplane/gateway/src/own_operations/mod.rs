@@ -4,6 +4,7 @@
 
 mod consumer_reset;
 mod consumers;
+mod pipe_catalog;
 mod pipes;
 mod records;
 mod status;
@@ -14,6 +15,7 @@ use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use pipe_catalog::CatalogOperation;
 pub(crate) use pipes::send as send_to_state;
 
 use crate::audit::AuditedCall;

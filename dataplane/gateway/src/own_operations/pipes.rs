@@ -17,6 +17,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::consumers::unavailable;
+use super::pipe_catalog::api_error;
 use super::{OwnOperation, output, parse};
 use crate::aws_services::{check_permission, send_to_tables};
 use crate::request::authorize::{check_new_stream, check_stream};
@@ -134,7 +135,8 @@ pub(super) async fn update(
     send(services, UPDATE_PIPE, body.clone()).await
 }
 
-/// All pipes that have ever run. The error of a target can quote a record, so it needs the permission for `GetRecords`.
+/// All pipes that have ever run, or are in the catalog. The error of a target can quote a record, so it needs the permission for
+/// `GetRecords`.
 pub(super) async fn all(
     services: &Services,
     caller: &Caller,
@@ -157,7 +159,12 @@ pub(super) async fn all(
     {
         hide_errors(services, caller, health);
     }
-    Ok(anabranch_status::pipes(&entries, lags, services.now()))
+    let reported = anabranch_status::pipes(&entries, lags, services.now());
+    let Some(catalog) = &services.pipes else {
+        return Ok(reported);
+    };
+    let objects = catalog.list().await.map_err(api_error)?;
+    Ok(anabranch_status::with_pipe_objects(reported, &objects))
 }
 
 #[derive(Deserialize)]

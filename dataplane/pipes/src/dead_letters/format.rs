@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::batch::{Batch, UserRecord};
-use crate::function::kinesis_event;
+use crate::function::{function_arn, kinesis_event};
 use crate::retry::{GiveUpReason, Verdict};
 
 const REASON_CHARS_MAX: usize = 10_000;
@@ -109,14 +109,12 @@ fn failure_record(batch: &Batch<'_>, failure: Failure<'_>) -> Value {
         let arrival = record.and_then(|record| record.approximate_arrival_timestamp);
         arrival.map(rfc3339)
     };
-    let function = source.stream_arn.replacen("kinesis", "lambda", 1);
-    let function = function.split(":stream/").next().unwrap_or_default();
     let first = batch.records.first().map(UserRecord::id);
     let has_failed = verdict.rejections > 0 && !verdict.is_partial;
     json!({
         "requestContext": {
             "requestId": format!("{}-{}", batch.shard, first.unwrap_or_default()),
-            "functionArn": format!("{function}:function:{}", source.pipe),
+            "functionArn": function_arn(source),
             "condition": format!("{:?}", failure.reason),
             "approximateInvokeCount": verdict.rejections,
         },

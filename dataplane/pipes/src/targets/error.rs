@@ -1,5 +1,7 @@
 //! Why a target did not take records. The type alone decides what the engine does.
 
+pub(crate) use anabranch_domain::with_causes as describe;
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DeliveryError {
     /// Records are at fault. They are retried, and then dead-lettered or reported as blocking.
@@ -56,15 +58,6 @@ impl Rejection {
             }
         }
     }
-}
-
-/// The error with its causes. The library's own text leaves them out.
-pub(crate) fn describe(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    let mut texts: Vec<String> = causes.map(ToString::to_string).collect();
-    // Some errors repeat the text of their cause.
-    texts.dedup_by(|later, earlier| earlier.contains(later.as_str()));
-    texts.join(": ")
 }
 
 /// The beginning of a response, for an error message.

@@ -1,6 +1,7 @@
 //! IDs by which a receiver recognises a repeated request.
 
 use ring::digest::{SHA256, digest};
+use uuid::Builder;
 
 use crate::batch::Batch;
 
@@ -15,13 +16,7 @@ pub(super) fn request_id(batch: &Batch<'_>) -> String {
         text.push('\n');
         text.push_str(&record.id());
     }
-    let digits = hex::encode(digest(&SHA256, text.as_bytes()));
-    format!(
-        "{}-{}-4{}-8{}-{}",
-        &digits[..8],
-        &digits[8..12],
-        &digits[13..16],
-        &digits[17..20],
-        &digits[20..32]
-    )
+    let hash = digest(&SHA256, text.as_bytes());
+    let bytes = hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
+    Builder::from_random_bytes(*bytes).as_uuid().to_string()
 }

@@ -20,6 +20,10 @@ pub enum CatalogKey {
     Reshard(StreamUid, u64),
     /// `6 ‖ name`: a value created once for each installation, such as the token encryption key.
     Installation(String),
+    /// `7 ‖ name`: a pipe that was applied to a single server.
+    Pipe(String),
+    /// `8 ‖ name`: a Secret of such pipes.
+    Secret(String),
 }
 
 const ACCOUNT: u8 = 1;
@@ -28,6 +32,8 @@ const SHARD: u8 = 3;
 const CONSUMER: u8 = 4;
 const RESHARD: u8 = 5;
 const INSTALLATION: u8 = 6;
+const PIPE: u8 = 7;
+const SECRET: u8 = 8;
 
 impl CatalogKey {
     pub fn encode(&self) -> Vec<u8> {
@@ -50,6 +56,8 @@ impl CatalogKey {
             ]
             .concat(),
             Self::Installation(name) => [&[INSTALLATION], name.as_bytes()].concat(),
+            Self::Pipe(name) => [&[PIPE], name.as_bytes()].concat(),
+            Self::Secret(name) => [&[SECRET], name.as_bytes()].concat(),
         }
     }
 
@@ -83,12 +91,22 @@ impl CatalogKey {
                 Ok(Self::Reshard(StreamUid::from_bytes(*stream), number))
             }
             INSTALLATION => text(identity).map(Self::Installation),
+            PIPE => text(identity).map(Self::Pipe),
+            SECRET => text(identity).map(Self::Secret),
             _ => Err(invalid("unknown kind")),
         }
     }
 
     pub fn everything() -> KeyRange {
         KeyRange::prefix([])
+    }
+
+    pub fn pipes() -> KeyRange {
+        KeyRange::prefix([PIPE])
+    }
+
+    pub fn secrets() -> KeyRange {
+        KeyRange::prefix([SECRET])
     }
 }
 
@@ -110,6 +128,8 @@ mod tests {
             (stream.clone(), name).prop_map(|(stream, name)| CatalogKey::Consumer(stream, name)),
             (stream, any::<u64>()).prop_map(|(stream, number)| CatalogKey::Reshard(stream, number)),
             name.prop_map(CatalogKey::Installation),
+            name.prop_map(CatalogKey::Pipe),
+            name.prop_map(CatalogKey::Secret),
         ]
     }
 

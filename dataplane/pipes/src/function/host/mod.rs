@@ -20,6 +20,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
+use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
 
 pub use calls::Runtimes;
@@ -46,6 +47,8 @@ pub struct FunctionHost {
     instance: String,
     state: Mutex<HostState>,
     changed: Notify,
+    /// Cancelled when [`Self::serve`] is dropped.
+    closed: CancellationToken,
 }
 
 #[derive(Debug)]
@@ -73,6 +76,7 @@ impl FunctionHost {
             instance: random_uuid(),
             state: Mutex::new(state),
             changed: Notify::new(),
+            closed: CancellationToken::new(),
         })
     }
 
@@ -84,6 +88,7 @@ impl FunctionHost {
         invoke: Option<TcpListener>,
     ) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
+            let _closes = self.closed.clone().drop_guard();
             let serve = |listener: TcpListener, routes: Router<Arc<Self>>| {
                 let routes = routes.with_state(Arc::clone(&self));
                 let service = routes.into_make_service_with_connect_info::<Connection>();
@@ -167,9 +172,8 @@ impl FunctionHost {
 
 /// A UUID of version 4.
 fn random_uuid() -> String {
-    let hex = format!("{:032x}", rand::random::<u128>());
-    let (a, b, c) = (&hex[..8], &hex[8..12], &hex[13..16]);
-    format!("{a}-{b}-4{c}-8{}-{}", &hex[17..20], &hex[20..])
+    let uuid = uuid::Builder::from_random_bytes(rand::random());
+    uuid.as_uuid().to_string()
 }
 
 /// The time after `wait`, since 1970.

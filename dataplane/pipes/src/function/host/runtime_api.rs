@@ -57,7 +57,10 @@ async fn next(
         extensions.announce(EventType::Invoke, &event, now + timeout);
         Some((call, deadline, trace))
     });
-    let (call, deadline, trace) = taking.await;
+    let Some((call, deadline, trace)) = host.closed.run_until_cancelled(taking).await else {
+        // Otherwise the process would wait for ever, and miss a new pipe at this port.
+        return error_response(StatusCode::GONE, "PipeStopped", "the pipe has stopped");
+    };
     Response::builder()
         .header("content-type", "application/json")
         .header("lambda-runtime-aws-request-id", call.id)

@@ -1,0 +1,194 @@
+//! The pipes of a single server. The store has one key for each applied pipe and Secret, and all are in memory.
+//!
+//! Changes run one at a time. Invariant: a change is durable as a whole before anybody sees it.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use anabranch_crds::{Manifests, Pipe, Secrets};
+use anabranch_process::Entropy;
+use anabranch_store::keys::CatalogKey;
+use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tokio::sync::{Mutex, watch};
+use tracing::warn;
+
+use super::objects::{Fresh, Objects, SCOPE};
+use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
+use super::{Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver};
+
+/// The functions of `--manifests` take the ports from `--runtime-api` on. Those of applied pipes begin this far behind it.
+const APPLIED_PORTS_OFFSET: u16 = 100;
+
+pub struct LocalPipeCatalog {
+    state: Arc<State>,
+    entropy: Arc<dyn Entropy>,
+    first_port: Option<u16>,
+}
+
+struct State {
+    store: Arc<dyn Store>,
+    newest: watch::Sender<Arc<Objects>>,
+    change_lock: Mutex<()>,
+}
+
+impl LocalPipeCatalog {
+    /// Reads the applied pipes. One that is unreadable is listed with its error.
+    pub fn open(
+        store: Arc<dyn Store>,
+        entropy: Arc<dyn Entropy>,
+        runtime_api_port: u16,
+    ) -> Result<Self, StoreError> {
+        let mut objects = Objects::default();
+        let mut visit = |key: &[u8], bytes: Bytes| {
+            match CatalogKey::decode(key) {
+                Ok(CatalogKey::Pipe(name)) => {
+                    objects.pipes.insert(name, Arc::new(decode_pipe(&bytes)));
+                }
+                Ok(CatalogKey::Secret(name)) => {
+                    objects.secrets.insert(name, decode_secret(&bytes));
+                }
+                _ => {}
+            }
+            ControlFlow::Continue(())
+        };
+        for range in [CatalogKey::pipes(), CatalogKey::secrets()] {
+            store.scan(Family::Catalog, &range, Order::Forward, &mut visit)?;
+        }
+        let state = State {
+            store,
+            newest: watch::Sender::new(Arc::new(objects)),
+            change_lock: Mutex::new(()),
+        };
+        Ok(Self {
+            state: Arc::new(state),
+            entropy,
+            first_port: (runtime_api_port > 0)
+                .then(|| runtime_api_port.saturating_add(APPLIED_PORTS_OFFSET)),
+        })
+    }
+
+    /// Adds the pipes and Secrets of `--manifests`, which are not stored and cannot be changed.
+    pub async fn add_files(&self, manifests: &Manifests) -> Result<(), PipeCatalogError> {
+        let (pipes, secrets) = (manifests.pipe_objects.clone(), manifests.secrets.clone());
+        let applied = self.newest();
+        for pipe in &manifests.pipes {
+            if applied.pipes.contains_key(&pipe.name) {
+                let pipe = &pipe.name;
+                warn!(pipe, "a manifest replaces the applied pipe of its name");
+            }
+        }
+        let adding = self.change(move |objects| {
+            objects.set_files(&pipes, &secrets);
+            Ok(())
+        });
+        adding.await
+    }
+
+    /// Replaces the reasons why pipes cannot start.
+    pub async fn set_problems(&self, problems: BTreeMap<String, String>) {
+        let _guard = self.state.change_lock.lock().await;
+        self.state.newest.send_if_modified(|objects| {
+            let is_changed = objects.problems != problems;
+            if is_changed {
+                Arc::make_mut(objects).problems = problems;
+            }
+            is_changed
+        });
+    }
+
+    /// All pipes, and the Secrets that they can use.
+    pub fn current(&self) -> (Vec<PipeObject>, Secrets) {
+        let objects = self.newest();
+        (objects.list(), objects.all_secrets())
+    }
+
+    fn newest(&self) -> Arc<Objects> {
+        Arc::clone(&self.state.newest.borrow())
+    }
+
+    /// Runs in a task, so that a change that is durable becomes visible although its caller has left.
+    fn change<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Objects) -> Result<T, PipeCatalogError> + Send + 'static,
+    ) -> Answer<'_, T> {
+        let state = Arc::clone(&self.state);
+        let task = tokio::spawn(async move {
+            let _guard = state.change_lock.lock().await;
+            let before = Arc::clone(&state.newest.borrow());
+            let mut after = Objects::clone(&before);
+            let output = change(&mut after)?;
+            let set = write_set(&before, &after);
+            if !set.is_empty() {
+                commit(&*state.store, set).await?;
+            }
+            state.newest.send_replace(Arc::new(after));
+            Ok(output)
+        });
+        Box::pin(async { task.await.unwrap_or(Err(StoreError::Closed.into())) })
+    }
+}
+
+impl PipeCatalog for LocalPipeCatalog {
+    fn list(&self) -> Answer<'_, Vec<PipeObject>> {
+        Box::pin(async { Ok(self.newest().list()) })
+    }
+
+    fn follow<'a>(&'a self, observer: PipeObserver<'a>) -> BoxFuture<'a, ()> {
+        let mut changes = self.state.newest.subscribe();
+        changes.mark_changed();
+        Box::pin(async move {
+            while changes.changed().await.is_ok() {
+                let (pipes, secrets) = self.current();
+                observer(pipes, secrets);
+            }
+        })
+    }
+
+    fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
+        let (entropy, first_port) = (Arc::clone(&self.entropy), self.first_port);
+        self.change(move |objects| {
+            let random = &|| entropy.random_u128();
+            objects.apply(&pipes, secrets, &Fresh { random, first_port })
+        })
+    }
+
+    fn delete(&self, name: String) -> Answer<'_, ()> {
+        self.change(move |objects| objects.delete(&name))
+    }
+
+    fn uid_scope(&self) -> Answer<'_, Option<String>> {
+        Box::pin(async { Ok(Some(SCOPE.to_owned())) })
+    }
+}
+
+fn write_set(before: &Objects, after: &Objects) -> WriteSet {
+    let mut set = WriteSet::new();
+    let pipe_key = |name: &String| CatalogKey::Pipe(name.clone()).encode();
+    let secret_key = |name: &String| CatalogKey::Secret(name.clone()).encode();
+    let pipes = (before.pipes.keys()).filter(|it| !after.pipes.contains_key(*it));
+    let secrets = (before.secrets.keys()).filter(|it| !after.secrets.contains_key(*it));
+    for key in pipes.map(pipe_key).chain(secrets.map(secret_key)) {
+        set.delete(Family::Catalog, key);
+    }
+    for (name, stored) in &after.pipes {
+        let is_same = |old: &Arc<_>| Arc::ptr_eq(old, stored) || old == stored;
+        if !before.pipes.get(name).is_some_and(is_same)
+            && let Ok(stored) = stored.as_ref()
+            && let Ok(manifest) = &stored.manifest
+        {
+            let bytes = encode_pipe(&stored.uid, stored.generation, manifest);
+            set.put(Family::Catalog, pipe_key(name), bytes);
+        }
+    }
+    for (name, stored) in &after.secrets {
+        if before.secrets.get(name) != Some(stored)
+            && let Ok(entries) = stored
+        {
+            set.put(Family::Catalog, secret_key(name), encode_secret(entries));
+        }
+    }
+    set
+}

@@ -1,0 +1,146 @@
+//! The pipes of an installation: in the store of a single server, or as `Pipe` objects. It has their manifests, not their
+//! positions.
+//!
+//! A pipe can read files and environment variables where it runs. So whoever calls [`PipeCatalog::apply`] has to authorize its
+//! author first (ADR 24).
+
+pub mod api;
+mod local;
+#[cfg(test)]
+mod local_test;
+mod objects;
+mod stored;
+
+use std::sync::Arc;
+
+use anabranch_crds::{DesiredPipe, Pipe, PipeStatus, Secrets};
+use anabranch_store::StoreError;
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+pub use local::LocalPipeCatalog;
+
+/// Takes all pipes, and the Secrets that they use.
+pub type PipeObserver<'a> = &'a (dyn Fn(Vec<PipeObject>, Secrets) + Send + Sync);
+
+type Answer<'a, T> = BoxFuture<'a, Result<T, PipeCatalogError>>;
+
+/// Pipes that can be listed, watched, applied and deleted.
+pub trait PipeCatalog: Send + Sync + 'static {
+    /// All pipes. Unlike [`Self::follow`], it reflects every change that was complete before the call.
+    fn list(&self) -> Answer<'_, Vec<PipeObject>>;
+
+    /// Calls `observer` at once, and when a pipe or Secret may have changed, until the future is dropped.
+    fn follow<'a>(&'a self, observer: PipeObserver<'a>) -> BoxFuture<'a, ()>;
+
+    /// Creates or replaces pipes and Secrets. A replaced pipe keeps its UID.
+    fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>>;
+
+    fn delete(&self, name: String) -> Answer<'_, ()>;
+
+    /// The [scope](anabranch_crds::desired_pipe::uid_scope) of all UIDs in this catalog. `None` if its pipes have none.
+    fn uid_scope(&self) -> Answer<'_, Option<String>>;
+}
+
+/// A pipe in a catalog.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PipeObject {
+    pub name: String,
+    /// Increases with each change of the spec.
+    pub generation: Option<i64>,
+    /// `None` if this release cannot read it.
+    pub manifest: Option<Arc<Pipe>>,
+    /// The error says what to write instead.
+    pub desired: Result<DesiredPipe, String>,
+    /// On a single server it has only `state`, and only if the pipe cannot start.
+    pub status: PipeStatus,
+}
+
+impl PipeObject {
+    pub fn new(manifest: Pipe, uid: Option<String>) -> Self {
+        let desired = DesiredPipe::of(&manifest).map_err(|error| error.to_string());
+        Self {
+            name: manifest.metadata.name.clone().unwrap_or_default(),
+            generation: manifest.metadata.generation,
+            desired: desired.map(|pipe| DesiredPipe { uid, ..pipe }),
+            status: manifest.status.clone().unwrap_or_default(),
+            manifest: Some(Arc::new(manifest)),
+        }
+    }
+
+    pub fn unreadable(name: String, error: &dyn std::fmt::Display) -> Self {
+        Self {
+            name,
+            generation: None,
+            manifest: None,
+            desired: Err(format!(
+                "this release cannot read the pipe, which may be that of a later one: {error}"
+            )),
+            status: PipeStatus::default(),
+        }
+    }
+
+    /// The port at which a single server offers the Runtime API to the function of an applied pipe.
+    pub fn runtime_api_port(&self) -> Option<u16> {
+        objects::port_annotation(self.manifest.as_deref()?)?
+            .parse()
+            .ok()
+    }
+}
+
+/// What [`PipeCatalog::apply`] did with one object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Applied {
+    /// `pipe` or `secret`.
+    pub kind: String,
+    pub name: String,
+    pub outcome: ApplyOutcome,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runtime_api_port: Option<u16>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ApplyOutcome {
+    Created,
+    Changed,
+    Unchanged,
+    /// No pipe names the Secret, so it is not stored.
+    Unused,
+}
+
+impl Applied {
+    pub fn new(kind: &str, name: &str, outcome: ApplyOutcome) -> Self {
+        Self {
+            kind: kind.to_owned(),
+            name: name.to_owned(),
+            outcome,
+            runtime_api_port: None,
+        }
+    }
+}
+
+impl ApplyOutcome {
+    pub fn of<T: PartialEq>(before: Option<T>, after: &T) -> Self {
+        match before {
+            None => Self::Created,
+            Some(before) if before == *after => Self::Unchanged,
+            Some(_) => Self::Changed,
+        }
+    }
+}
+
+/// Why a call of a [`PipeCatalog`] failed.
+#[derive(Debug, thiserror::Error)]
+pub enum PipeCatalogError {
+    /// A retry fails too. The text says what to change.
+    #[error("{0}")]
+    Rejected(String),
+    #[error("no pipe {0}")]
+    NotFound(String),
+    #[error("store the pipes: {0}")]
+    Store(#[from] StoreError),
+    /// The Kubernetes API does not respond.
+    #[error("{0}")]
+    Unavailable(String),
+}

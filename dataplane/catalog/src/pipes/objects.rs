@@ -1,0 +1,239 @@
+//! The pipes and Secrets of a single server, and the rules for changing them. Pure.
+//!
+//! **Invariants:** a name is either in the files of `--manifests` or applied. A Secret is stored while an applied pipe names it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anabranch_crds::labels::RUNTIME_API_PORT;
+use anabranch_crds::{DesiredPipe, Pipe, Secrets};
+
+use super::PipeCatalogError::{self, NotFound, Rejected};
+use super::api::portable;
+use super::stored::{SecretEntries, StoredPipe, Unreadable};
+use super::{Applied, ApplyOutcome, PipeObject};
+
+/// The scope of UIDs. A restore brings back pipes and positions together, so one is enough.
+pub(super) const SCOPE: &str = "local";
+const PIPES_MAX: usize = 10_000;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Objects {
+    /// In the order of their documents, which decides the ports of their functions.
+    pub file_pipes: Arc<Vec<PipeObject>>,
+    pub file_secrets: Arc<Secrets>,
+    pub pipes: BTreeMap<String, Arc<Result<StoredPipe, Unreadable>>>,
+    pub secrets: BTreeMap<String, Result<SecretEntries, Unreadable>>,
+    /// Why pipes cannot start. Not stored.
+    pub problems: BTreeMap<String, String>,
+}
+
+/// What a new pipe gets from outside.
+pub(super) struct Fresh<'a> {
+    pub random: &'a dyn Fn() -> u128,
+    /// The lowest port for a Runtime API. `None`: the system chooses one at each start.
+    pub first_port: Option<u16>,
+}
+
+impl Objects {
+    pub(super) fn list(&self) -> Vec<PipeObject> {
+        let applied = self.pipes.iter().map(|(name, it)| self.object(name, it));
+        let all = self.file_pipes.iter().cloned().chain(applied);
+        let with_problem = |mut object: PipeObject| {
+            object.status.state = self.problems.get(&object.name).cloned();
+            object
+        };
+        all.map(with_problem).collect()
+    }
+
+    pub(super) fn all_secrets(&self) -> Secrets {
+        let applied = self.secrets.iter();
+        let applied = applied.filter_map(|(name, it)| Some((name.clone(), it.clone().ok()?)));
+        applied.chain(Secrets::clone(&self.file_secrets)).collect()
+    }
+
+    fn object(&self, name: &str, stored: &Result<StoredPipe, Unreadable>) -> PipeObject {
+        let (stored, manifest) = match stored.as_ref().map(|it| (it, &it.manifest)) {
+            Ok((stored, Ok(manifest))) => (stored, manifest),
+            Ok((_, Err(error))) | Err(error) => return PipeObject::unreadable(name.into(), error),
+        };
+        let mut object = PipeObject::new(manifest.clone(), Some(stored.uid.clone()));
+        object.generation = Some(stored.generation);
+        let secrets = object.desired.iter().flat_map(DesiredPipe::secret_names);
+        let mut errors = secrets.filter_map(|it| Some((it, self.secrets.get(it)?.as_ref().err()?)));
+        let error = errors.next().map(|(secret, error)| {
+            format!("this release cannot read the Secret {secret}: {error}: apply it again")
+        });
+        drop(errors);
+        if let Some(error) = error {
+            object.desired = Err(error);
+        }
+        object
+    }
+
+    /// Adds the objects of the files. They replace applied ones with their names, as a later `apply` would.
+    pub(super) fn set_files(&mut self, pipes: &[Pipe], secrets: &Secrets) {
+        let objects = pipes.iter().map(|it| PipeObject::new(portable(it), None));
+        self.file_pipes = Arc::new(objects.collect());
+        self.file_secrets = Arc::new(secrets.clone());
+        for object in &*self.file_pipes {
+            self.pipes.remove(&object.name);
+        }
+        self.secrets.retain(|name, _| !secrets.contains_key(name));
+        self.remove_unused_secrets();
+    }
+
+    pub(super) fn apply(
+        &mut self,
+        pipes: &[Pipe],
+        secrets: Secrets,
+        fresh: &Fresh<'_>,
+    ) -> Result<Vec<Applied>, PipeCatalogError> {
+        let mut applied = Vec::new();
+        for pipe in pipes {
+            let name = pipe.metadata.name.as_deref().unwrap_or_default();
+            let result = self.apply_pipe(name, portable(pipe), &secrets, fresh);
+            applied.push(result.map_err(|error| Rejected(format!("pipe {name}: {error}")))?);
+        }
+        if self.pipes.len() > PIPES_MAX {
+            return Err(Rejected(format!("a server takes {PIPES_MAX} pipes")));
+        }
+        let (used, _) = self.used_secrets();
+        for (name, entries) in secrets {
+            let outcome = match self.file_secrets.get(&name) {
+                Some(of_file) if *of_file == entries => ApplyOutcome::Unchanged,
+                Some(_) => return Err(Rejected(format!("Secret {name}: {IN_FILE}"))),
+                None if !used.contains(&name) => ApplyOutcome::Unused,
+                None => {
+                    let entries = Ok(entries);
+                    let before = self.secrets.insert(name.clone(), entries.clone());
+                    ApplyOutcome::of(before, &entries)
+                }
+            };
+            applied.push(Applied::new("secret", &name, outcome));
+        }
+        self.remove_unused_secrets();
+        Ok(applied)
+    }
+
+    fn apply_pipe(
+        &mut self,
+        name: &str,
+        mut pipe: Pipe,
+        secrets: &Secrets,
+        fresh: &Fresh<'_>,
+    ) -> Result<Applied, String> {
+        let desired = DesiredPipe::of(&pipe).map_err(|error| error.to_string())?;
+        let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'-';
+        if !name.starts_with(|it: char| it.is_ascii_lowercase()) || !name.bytes().all(is_allowed) {
+            return Err("the name must begin with a-z, and have only a-z, 0-9 and '-'".to_owned());
+        }
+        if self.is_in_file(name) {
+            return Err(IN_FILE.to_owned());
+        }
+        let is_missing = |secret: &&str| {
+            !secrets.contains_key(*secret)
+                && !self.secrets.contains_key(*secret)
+                && !self.file_secrets.contains_key(*secret)
+        };
+        if let Some(secret) = desired.secret_names().into_iter().find(is_missing) {
+            return Err(format!("no Secret {secret}: apply it with the pipe"));
+        }
+        let before = match self.pipes.get(name).map(AsRef::as_ref) {
+            Some(Err(error)) => return Err(format!("{error}: run the release that wrote it")),
+            Some(Ok(before)) => Some(before),
+            None => None,
+        };
+        let old = before.map(|it| it.manifest.as_ref().ok());
+        let mut port = None;
+        if desired.function().is_some_and(|it| it.port.is_none()) {
+            let wanted = port_annotation(&pipe).or(old.flatten().and_then(port_annotation));
+            port = self.choose_port(name, wanted, fresh.first_port)?;
+        }
+        if let Some(port) = port {
+            let annotations = pipe.metadata.annotations.get_or_insert_default();
+            annotations.insert(RUNTIME_API_PORT.to_owned(), port.to_string());
+        }
+        let outcome = ApplyOutcome::of(old, &Some(&pipe));
+        let has_same_spec = old.flatten().is_some_and(|old| old.spec == pipe.spec);
+        let new_uid = || format!("{SCOPE}/{:032x}", (fresh.random)());
+        let stored = StoredPipe {
+            uid: before.map_or_else(new_uid, |it| it.uid.clone()),
+            generation: before.map_or(0, |it| it.generation) + i64::from(!has_same_spec),
+            manifest: Ok(pipe),
+        };
+        self.pipes.insert(name.to_owned(), Arc::new(Ok(stored)));
+        Ok(Applied {
+            runtime_api_port: port,
+            ..Applied::new("pipe", name, outcome)
+        })
+    }
+
+    /// A function keeps its port, because its process would otherwise get the records of another pipe.
+    fn choose_port(
+        &self,
+        name: &str,
+        wanted: Option<&str>,
+        first: Option<u16>,
+    ) -> Result<Option<u16>, String> {
+        let others = self.pipes.iter().filter(|(other, _)| *other != name);
+        let taken = others.filter_map(|(other, stored)| {
+            let manifest = stored.as_ref().as_ref().ok()?.manifest.as_ref().ok()?;
+            Some((port_annotation(manifest)?.parse::<u16>().ok()?, other))
+        });
+        let taken: BTreeMap<_, _> = taken.collect();
+        let Some(wanted) = wanted else {
+            let free = |first| (first..=u16::MAX).find(|port| !taken.contains_key(port));
+            let no_port = || format!("no port is left: set the annotation {RUNTIME_API_PORT}");
+            return first.map(|it| free(it).ok_or_else(no_port)).transpose();
+        };
+        let port = wanted.parse::<u16>().ok().filter(|port| *port > 0);
+        let port =
+            port.ok_or_else(|| format!("{RUNTIME_API_PORT} must be a port, such as 9101"))?;
+        match taken.get(&port) {
+            Some(other) => Err(format!("the function of {other} has the port {port}")),
+            None => Ok(Some(port)),
+        }
+    }
+
+    pub(super) fn delete(&mut self, name: &str) -> Result<(), PipeCatalogError> {
+        if self.is_in_file(name) {
+            return Err(Rejected(format!("pipe {name}: {IN_FILE}")));
+        }
+        let removed = self.pipes.remove(name);
+        removed.ok_or_else(|| NotFound(name.to_owned()))?;
+        self.remove_unused_secrets();
+        Ok(())
+    }
+
+    fn is_in_file(&self, name: &str) -> bool {
+        self.file_pipes.iter().any(|it| it.name == name)
+    }
+
+    /// The Secrets that applied pipes name, and whether all pipes were readable.
+    fn used_secrets(&self) -> (BTreeSet<String>, bool) {
+        let (mut used, mut is_complete) = (BTreeSet::new(), true);
+        for stored in self.pipes.values() {
+            let stored = stored.as_ref().as_ref().ok();
+            let manifest = stored.and_then(|it| it.manifest.as_ref().ok());
+            match manifest.and_then(|it| DesiredPipe::of(it).ok()) {
+                Some(pipe) => used.extend(pipe.secret_names().into_iter().map(str::to_owned)),
+                None => is_complete = false,
+            }
+        }
+        (used, is_complete)
+    }
+
+    fn remove_unused_secrets(&mut self) {
+        if let (used, true) = self.used_secrets() {
+            self.secrets.retain(|name, _| used.contains(name));
+        }
+    }
+}
+
+const IN_FILE: &str = "it is in the files of --manifests: change it there, and restart the server";
+
+pub(super) fn port_annotation(pipe: &Pipe) -> Option<&str> {
+    let annotations = pipe.metadata.annotations.as_ref()?;
+    annotations.get(RUNTIME_API_PORT).map(String::as_str)
+}

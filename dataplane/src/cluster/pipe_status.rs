@@ -1,0 +1,162 @@
+//! Writes the status of `Pipe` objects.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use anabranch_catalog::pipes::PipeObject;
+use anabranch_catalog_kube::Pipes;
+use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
+use anabranch_crds::{PipeStatus, Time};
+use anabranch_pipes::{FunctionScaler, PipeHealth, PipePhase, PipeReport, Reports};
+use anabranch_process::{Clock as _, SystemClock};
+use anabranch_wire::pipe_state::{error_without_content, state_without_content};
+use tokio::time::sleep;
+use tracing::warn;
+
+/// How often the status of the pipes is compared with what they do. Only changes are written.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Writes the status of the pipes whose lease this worker has, and of those whose spec is invalid.
+pub(super) struct StatusWriter {
+    pipes: Pipes,
+    objects: Mutex<BTreeMap<String, Arc<PipeObject>>>,
+    reports: Reports,
+}
+
+impl StatusWriter {
+    pub(super) fn new(pipes: Pipes, reports: Reports) -> Self {
+        Self {
+            pipes,
+            objects: Mutex::default(),
+            reports,
+        }
+    }
+
+    pub(super) fn replace(&self, objects: Vec<PipeObject>) {
+        let objects = objects.into_iter();
+        let objects = objects
+            .map(|object| (object.name.clone(), Arc::new(object)))
+            .collect();
+        *self.objects.lock().unwrap_or_else(PoisonError::into_inner) = objects;
+    }
+
+    pub(super) async fn run(&self) {
+        let mut scalers = BTreeMap::new();
+        loop {
+            let objects = self.objects.lock();
+            let objects = objects.unwrap_or_else(PoisonError::into_inner).clone();
+            scalers.retain(|pipe, _| objects.contains_key(pipe));
+            for (name, object) in objects {
+                let report = self.reports.lock();
+                let report = report
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .get(&name)
+                    .filter(|it| it.is_owner())
+                    .cloned();
+                if let Err(error) = self.write(&object, report, &mut scalers).await {
+                    warn!(
+                        pipe = name,
+                        error, "cannot write the status of the pipe, retrying"
+                    );
+                }
+            }
+            sleep(STATUS_INTERVAL).await;
+        }
+    }
+
+    async fn write(
+        &self,
+        object: &PipeObject,
+        report: Option<Arc<PipeReport>>,
+        scalers: &mut BTreeMap<String, FunctionScaler>,
+    ) -> Result<(), String> {
+        let (health, replicas) = match (&object.desired, report) {
+            (Err(error), _) => (invalid(error), object.status.function_replicas),
+            // Another worker runs the pipe.
+            (Ok(_), None) => return Ok(()),
+            (Ok(pipe), Some(report)) => {
+                let replicas = match pipe.function() {
+                    Some(function) => {
+                        let (now, batch_time) = (Instant::now(), report.batch_time());
+                        let before = object.status.function_replicas;
+                        let scaler = scalers.entry(object.name.clone()).or_insert_with(|| {
+                            let replicas = before.unwrap_or(function.scale.min);
+                            FunctionScaler::new(replicas, now, batch_time)
+                        });
+                        Some(scaler.replicas(now, batch_time, function.scale))
+                    }
+                    None => None,
+                };
+                (report.health(), replicas)
+            }
+        };
+        let now = Time::from_millis(SystemClock.now().as_millis());
+        let now = now.map_err(|error| error.to_string())?;
+        // Those who may read a Pipe need not have the permission to read records.
+        let health = PipeHealth {
+            state: state_without_content(&health.state),
+            ..health
+        };
+        let last_error = health
+            .last_error
+            .as_ref()
+            .or(object.status.last_error.as_ref());
+        let last_error = last_error.map(|error| error_without_content(error));
+        let conditions = conditions(&health);
+        let status = PipeStatus {
+            state: Some(health.state),
+            rate: health.rate.or_else(|| object.status.rate.clone()),
+            last_error,
+            function_replicas: replicas,
+            ..PipeStatus::default()
+        };
+        let written = self.pipes.write_status(object, status, conditions, now);
+        let status = written.await?;
+        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+        // The watch may be later than the next comparison.
+        if let Some(known) = objects.get_mut(&object.name) {
+            Arc::make_mut(known).status = status;
+        }
+        Ok(())
+    }
+}
+
+fn invalid(error: &str) -> PipeHealth {
+    PipeHealth {
+        phase: PipePhase::NotRunning,
+        state: error.to_owned(),
+        sent: 0,
+        given_up: 0,
+        unmapped: 0,
+        unmapped_fields: None,
+        rate: None,
+        last_error: None,
+        blocked: None,
+    }
+}
+
+fn conditions(health: &PipeHealth) -> [ConditionUpdate; 2] {
+    let reason = match health.phase {
+        PipePhase::Running => Reason::AsExpected,
+        PipePhase::Paused => Reason::Paused,
+        PipePhase::Starting | PipePhase::NotRunning => Reason::NotRunning,
+        PipePhase::TargetUnavailable => Reason::TargetUnavailable,
+        PipePhase::Blocked => Reason::RecordRefused,
+    };
+    let state = health.state.as_str();
+    let ready = if health.phase == PipePhase::Starting {
+        ConditionUpdate::unknown(ConditionType::Ready, reason, state)
+    } else if health.is_ready() {
+        ConditionUpdate::holds(ConditionType::Ready, reason, state)
+    } else {
+        ConditionUpdate::does_not_hold(ConditionType::Ready, reason, state)
+    };
+    let blocked = if health.phase == PipePhase::Blocked {
+        ConditionUpdate::holds(ConditionType::Blocked, reason, state)
+    } else {
+        let text = "the target refuses no record";
+        ConditionUpdate::does_not_hold(ConditionType::Blocked, Reason::NotDetected, text)
+    };
+    [ready, blocked]
+}

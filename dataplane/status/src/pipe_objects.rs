@@ -1,0 +1,34 @@
+//! Adds the pipes of a single server's catalog to those that workers report. Pure.
+
+use std::collections::BTreeMap;
+
+use anabranch_catalog::pipes::PipeObject;
+use anabranch_wire::pipe_state::STARTING;
+
+use crate::shapes::{Level, Pipe};
+
+/// A pipe is in the list from the moment that it is applied, and also if it cannot start.
+pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pipe> {
+    let reported = reported.into_iter().map(|it| (it.pipe_name.clone(), it));
+    let mut pipes: BTreeMap<String, Pipe> = reported.collect();
+    for object in objects {
+        let desired = object.desired.as_ref();
+        let pipe = pipes.entry(object.name.clone()).or_insert_with(|| Pipe {
+            pipe_name: object.name.clone(),
+            stream_name: desired.map(|it| it.stream.clone()).unwrap_or_default(),
+            target: desired.map_or("", |it| it.target.name()).to_owned(),
+            level: Level::Warning,
+            state: STARTING.to_owned(),
+            is_paused: false,
+            lag: None,
+            rate: None,
+            last_error: None,
+            blocked: None,
+            unmapped: None,
+        });
+        if let Some(problem) = desired.err().or(object.status.state.as_ref()) {
+            (pipe.level, pipe.state) = (Level::Error, problem.clone());
+        }
+    }
+    pipes.into_values().collect()
+}

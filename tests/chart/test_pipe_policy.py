@@ -32,8 +32,10 @@ USERS = {
         rule("get", "secrets", "mine", *MANY),
         rule("get", "configmaps", "mine"),
         rule("create", "serviceaccounts/token", "mine"),
+        rule("use", "serviceaccounts", "anabranch-worker"),
     ],
     "reader": READER,
+    "tenant": [*READER, rule("get", "secrets", "mine"), rule("use", "serviceaccounts", "other")],
     "editor": [rule("get", "secrets"), rule("get", "configmaps"), rule("create", "pods")],
 }
 
@@ -148,6 +150,35 @@ def test_settings_that_affect_other_pods_need_the_permission_to_create_pods(deni
     spec = {"to": {"function": {"image": "image", "podTemplate": field}}}
     assert "you need `create` on pods" in create(denial, "author", spec)
     assert create(denial, "editor", spec) == ""
+
+
+def signing_targets(**keys) -> dict[str, dict]:
+    bucket = {"bucket": "bucket", "endpoint": URL, **keys}
+    targets = {
+        "s3": bucket,
+        "sns": {"topicArn": "arn:aws:sns:eu-central-1:1:alerts", **keys},
+        "stream": {"name": "any", "endpoint": URL, **keys},
+        "opensearch": {"url": URL, "index": "index", "aws": {"region": "region", **keys}},
+        "redshift": {"url": "postgresql://database", "table": "table", "staging": bucket},
+    }
+    return {"dead letters": {"onFailure": {"s3": bucket}}} | {kind: {"to": {kind: it}} for kind, it in targets.items()}
+
+
+@pytest.mark.parametrize("use", signing_targets())
+def test_the_role_of_the_workers_needs_a_permission(denial, use):
+    assert "you need `use` on serviceaccounts/anabranch-worker" in create(denial, "tenant", signing_targets()[use])
+    assert create(denial, "tenant", signing_targets(credentials="mine")[use]) == ""
+    assert [create(denial, user, signing_targets()[use]) for user in ("author", "editor")] == ["", ""]
+
+
+def test_an_iceberg_catalog_can_ask_for_the_role_of_the_workers(denial):
+    """The policy cannot see whether the Secret has keys for the store."""
+    iceberg = lambda **it: {"to": {"iceberg": {"catalog": URL, "table": "web.clicks", **it}}}  # noqa: E731
+    keys = {"s3.access-key-id": "access", "s3.secret-access-key": "secret"}
+    for settings in ({}, {"credentials": "mine"}, {"properties": {"s3.access-key-id": "access"}}):
+        assert "you need `use`" in create(denial, "tenant", iceberg(**settings))
+    assert create(denial, "tenant", iceberg(properties=keys)) == ""
+    assert create(denial, "tenant", {"to": {"opensearch": {"url": URL, "index": "index"}}}) == ""
 
 
 def test_every_one_of_many_secrets_is_checked(denial):

@@ -1341,6 +1341,15 @@ spec:
     - name: connections
       expression: >-
         [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+    # Whether the pipe may sign requests with the IAM role of the workers. A Secret of `iceberg` need not have keys for the store.
+    - name: usesWorkerRole
+      expression: >-
+        (('s3' in variables.spec.to || 'sns' in variables.spec.to || has(variables.target.endpoint)) && !has(variables.target.credentials))
+        || (has(variables.target.staging) && !has(variables.target.staging.credentials))
+        || (has(variables.target.aws) && !has(variables.target.aws.credentials))
+        || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
+        || ('iceberg' in variables.spec.to
+        && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
     # The same fields as `DesiredPipe::secret_names`, and those of the function.
     - name: secrets
       expression: >-
@@ -1416,6 +1425,12 @@ spec:
         || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(request.namespace).name(variables.pod.serviceAccountName).check('create').allowed()
       messageExpression: >-
         'the function runs as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: >-
+        !variables.usesWorkerRole || variables.createsPods
+        || authorizer.group('').resource('serviceaccounts').namespace(request.namespace).name('anabranch-worker').check('use').allowed()
+      message: >-
+        the pipe can sign with the IAM role of the workers: you need `use` on serviceaccounts/anabranch-worker, or `create` on pods
     - reason: Forbidden
       expression: size(variables.podFields) == 0 || variables.createsPods
       messageExpression: >-

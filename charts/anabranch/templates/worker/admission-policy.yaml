@@ -5,6 +5,7 @@
 {{- /* A check of a permission costs 350,000. An expression may cost 1,000,000 and a policy 10,000,000, so no loop can make them. */}}
 {{- $objectsMax := 16 }}
 {{- $core := "authorizer.group('')" }}
+{{- $worker := .Values.worker.serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) }}
 {{- $here := "namespace(request.namespace)" }}
 {{- $records := printf "authorizer.group('anabranch.dev').resource('datastreams').subresource('records').%s" $here }}
 apiVersion: admissionregistration.k8s.io/v1
@@ -50,6 +51,15 @@ spec:
     - name: connections
       expression: >-
         [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+    # Whether the pipe may sign requests with the IAM role of the workers. A Secret of `iceberg` need not have keys for the store.
+    - name: usesWorkerRole
+      expression: >-
+        (('s3' in variables.spec.to || 'sns' in variables.spec.to || has(variables.target.endpoint)) && !has(variables.target.credentials))
+        || (has(variables.target.staging) && !has(variables.target.staging.credentials))
+        || (has(variables.target.aws) && !has(variables.target.aws.credentials))
+        || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
+        || ('iceberg' in variables.spec.to
+        && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
     # The same fields as `DesiredPipe::secret_names`, and those of the function.
     - name: secrets
       expression: >-
@@ -112,6 +122,12 @@ spec:
         || {{ $core }}.resource('serviceaccounts').subresource('token').{{ $here }}.name(variables.pod.serviceAccountName).check('create').allowed()
       messageExpression: >-
         'the function runs as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: >-
+        !variables.usesWorkerRole || variables.createsPods
+        || {{ $core }}.resource('serviceaccounts').{{ $here }}.name('{{ $worker }}').check('use').allowed()
+      message: >-
+        the pipe can sign with the IAM role of the workers: you need `use` on serviceaccounts/{{ $worker }}, or `create` on pods
     - reason: Forbidden
       expression: size(variables.podFields) == 0 || variables.createsPods
       messageExpression: >-

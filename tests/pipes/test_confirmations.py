@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import base64
 import json
+import re
+import time
 from pipes.stand_ins import Moto, Request, accept, dead_letters_to, manifests, put, reasons
 from pipes.test_connections import KEYS, stand_in  # noqa: F401
 from pipes.test_formats import LEASE, store
@@ -102,7 +104,8 @@ def test_the_key_of_a_document_can_come_from_the_mapping(kinesis, make_stream, s
     to = {"opensearch": {"url": index.url, "index": "orders", "upsert": {"key": ["shop", "id"]}}}
     start_pipe(manifests({stream: {"to": to, "mapping": {"id": {"metadata": "PartitionKey"}}}}))
     eventually(lambda: index.requests, what="a request")
-    assert index.requests[0].body == b'{"index":{"_id":"a%3Ab:7"}}\n{"shop":"a:b","id":"7"}\n'
+    action = rb'{"index":{"_id":"a%3Ab:7","version":\d+,"version_type":"external_gte"}}'
+    assert re.fullmatch(action + rb'\n{"shop":"a:b","id":"7"}\n', index.requests[0].body)
 
 
 def test_a_pipe_of_release_743f1a3_keeps_its_document_ids(server, kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
@@ -145,6 +148,26 @@ def test_a_throttled_copy_keeps_the_order_of_each_key(kinesis, make_stream, star
     first_copies = sorted(dict.fromkeys(copied), key=lambda data: data[:1])
     assert first_copies == [b"a0", b"a1", b"a2", b"a3", b"b0", b"b1", b"b3"]
     assert len(reasons(kinesis, failed)) == 1 and server.requests[0].signer()[1] == REGION
+
+
+def test_a_response_with_too_few_results_confirms_no_record(kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
+    stream, copied, times = make_stream(), [], []
+    kinesis.put_records(StreamName=stream, Records=[{"PartitionKey": it, "Data": it} for it in "abc"])
+
+    def answer(request: Request):
+        data = [it["Data"] for it in cbor2.loads(request.body)["Records"]]
+        times.append(time.monotonic())
+        if len(times) <= 2:
+            # It leaves out the records that it has not written: first all, then all but the last one.
+            data = data[len(data) - len(times) + 1 :]
+        copied.extend(data)
+        return 200, {}, cbor2.dumps({"Records": [{"SequenceNumber": "1", "ShardId": "shardId-000000000000"} for _ in data]})
+
+    to = {"stream": {"name": "copy", "endpoint": stand_in(answer).url, "credentials": "aws"}}
+    start_pipe(manifests({stream: {"to": to}}, aws=KEYS))
+    eventually(lambda: len(times) >= 3 and len(copied) >= 3, what="a whole response")
+    assert set(copied) == {b"a", b"b", b"c"}
+    assert times[1] - times[0] > 0.03
 
 
 def test_records_are_published_to_sns(kinesis, make_stream, start_pipe, monkeypatch, tmp_path):

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import contextlib
+import http.client
 import json
 import re
 import uuid
 from collections.abc import Iterator
 from pipes.deliveries import Delivery
 from pipes.programs import IcebergCatalog, Store, wait_until_stable
+from pipes.stand_ins import Request, StandIn
+from pipes.test_formats import call
+from pipes.test_resumed_files import name_of_now, plan_up_to_now
 
+import pyarrow
+import pyarrow.parquet
 import pytest
 from pyiceberg.partitioning import PartitionField, PartitionSpec
 from pyiceberg.schema import Schema
-from pyiceberg.transforms import IdentityTransform
+from pyiceberg.transforms import DayTransform, IdentityTransform, TruncateTransform
 from pyiceberg.types import BinaryType, IntegerType, LongType, NestedField, StringType, TimestamptzType, UUIDType
 
 from harness.kinesis import eventually
@@ -117,3 +124,139 @@ def test_new_and_widened_columns_are_noticed(kinesis, make_stream, start_pipe, c
         update.update_column("n", LongType())
     delivery.put([{"n": 2**40}])
     assert [(row["n"], row["added"]) for row in delivery.wait(read, 4)] == [(1, None), (3, 3), (2**40, None)]
+
+
+def expire_snapshots(catalog: IcebergCatalog, name: str) -> None:
+    """Another writer adds the row 0, and only its snapshot stays."""
+    table = catalog.client.load_table(name)
+    earlier = [it.snapshot_id for it in table.snapshots()]
+    table.append(pyarrow.table({"id": [0]}))
+    table.maintenance.expire_snapshots().by_ids(earlier).commit()
+    assert len(catalog.client.load_table(name).snapshots()) == 1
+
+
+def ids(catalog: IcebergCatalog, table: str) -> list[int]:
+    return sorted(row["id"] for row in catalog.rows(table))
+
+
+@pytest.mark.nightly
+def test_a_batch_whose_snapshot_has_expired_is_not_appended_again(server, kinesis, make_stream, start_pipe, catalog):
+    """The worker ends between its commit and the write of its position, and the table is compacted."""
+    delivery, name = Delivery(kinesis, make_stream, start_pipe), "web.expired"
+    catalog.create(name, Schema(NestedField(1, "id", LongType())))
+    delivery.put([{"id": 1}])
+    to = {"iceberg": {"catalog": catalog.url, "table": name}}
+    process = delivery.start(to)
+    eventually(lambda: ids(catalog, name) == [1], what="the row")
+    process.stop()
+    table = catalog.client.load_table(name)
+    batch = table.current_snapshot().summary["anabranch.files"].partition("/")[2]
+    table.overwrite(table.scan().to_arrow())
+    expire_snapshots(catalog, name)
+    positions = call(server, "ListPipeState", Prefixes=[f"position/{delivery.stream}/"])["Entries"]
+    call(server, "WritePipeState", Entries=dict.fromkeys(positions))
+    plan_up_to_now(server, delivery, batch, paths=2, records=1)
+    delivery.put([{"id": 2}])
+    delivery.start(to)
+    eventually(lambda: 2 in ids(catalog, name), what="the next row")
+    assert ids(catalog, name) == [0, 1, 2]
+    for number in range(3, 14):
+        delivery.put([{"id": number}])
+        eventually(lambda number=number: number in ids(catalog, name), what="another batch")
+    noted = {key: it for key, it in catalog.client.load_table(name).properties.items() if key.startswith("anabranch.")}
+    # Later releases recognise a commit by these properties: their form never changes.
+    assert list(noted.values()) == ["committed"] * 10
+    assert all(re.fullmatch(rf"anabranch\.files\.{delivery.stream}/\d{{8}}T\d{{6}}Z-[0-9a-f]{{8}}", it) for it in noted)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("case", ["listed", "committed", "missing"])
+def test_an_expired_batch_of_release_743f1a3_is_found_or_asked_for(server, kinesis, make_stream, start_pipe, catalog, case):
+    """That release has cut 1.5 to 1, and noted its batch only in the snapshot."""
+    delivery, name, batch = Delivery(kinesis, make_stream, start_pipe), f"web.former_{case}", name_of_now()
+    catalog.create(name, Schema(NestedField(1, "id", LongType())))
+    table = catalog.client.load_table(name)
+    file = f"{table.location()}/data/{f'{delivery.stream}-{batch}-0' if case == 'listed' else 'compacted'}.parquet"
+    with table.io.new_output(file).create() as output:
+        pyarrow.parquet.write_table(pyarrow.table({"id": [-1] if case == "missing" else [1, 2]}), output)
+    table.add_files([file])
+    expire_snapshots(catalog, name)
+    delivery.put([{"id": 1.5}, {"id": 2}])
+    plan_up_to_now(server, delivery, batch)
+    delivery.put([{"id": 3}])
+    process = delivery.start({"iceberg": {"catalog": catalog.url, "table": name}})
+    if case != "listed":
+        key = f"anabranch.files.{delivery.stream}/{batch}"
+        process.wait_for(f"set its property {key} to committed or to missing", seconds=20)
+        catalog.client.load_table(name).transaction().set_properties({key: case}).commit_transaction()
+    eventually(lambda: 3 in ids(catalog, name), what="the next row")
+    assert (ids(catalog, name), len(delivery.rejected())) == (([-1, 0, 2, 3], 1) if case == "missing" else ([0, 1, 2, 3], 0))
+
+
+@pytest.mark.nightly
+def test_a_table_that_is_replaced_during_a_commit_gets_new_files(kinesis, make_stream, start_pipe, catalog):
+    delivery, name, replaced = Delivery(kinesis, make_stream, start_pipe), "web.replaced", []
+    catalog.create(name, Schema(NestedField(1, "id", LongType()), NestedField(2, "kind", StringType())))
+
+    def answer(request: Request):
+        if request.method == "POST" and not replaced:
+            catalog.client.drop_table(name)
+            catalog.create(name, Schema(NestedField(1, "kind", StringType()), NestedField(2, "id", LongType())))
+            replaced.append(name)
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", catalog.port, timeout=30)) as connection:
+            connection.request(request.method, request.path, request.body, {"content-type": "application/json"})
+            response = connection.getresponse()
+            return response.status, {"content-type": "application/json"}, response.read()
+
+    delivery.put([{"id": 1, "kind": "a"}])
+    with contextlib.closing(StandIn(answer)) as proxy:
+        delivery.start({"iceberg": {"catalog": proxy.url, "table": name}})
+        eventually(lambda: replaced and catalog.client.load_table(name).current_snapshot(), what="a commit")
+    assert catalog.rows(name) == [{"id": 1, "kind": "a"}]
+
+
+def partitioned(catalog: IcebergCatalog, name: str, kind, transform, **settings) -> dict:
+    spec = PartitionSpec(PartitionField(source_id=2, field_id=1000, transform=transform, name="part"))
+    catalog.create(name, Schema(NestedField(1, "id", LongType()), NestedField(2, "v", kind)), partition_spec=spec, **settings)
+    return {"iceberg": {"catalog": catalog.url, "table": name}}
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("version", ["1", "2"])
+def test_the_last_partition_field_can_be_removed(kinesis, make_stream, start_pipe, catalog, version):
+    delivery, name = Delivery(kinesis, make_stream, start_pipe), f"web.removed_{version}"
+    to = partitioned(catalog, name, StringType(), IdentityTransform(), properties={"format-version": version})
+    with catalog.client.load_table(name).update_spec() as update:
+        update.remove_field("part")
+    delivery.put([{"id": 1, "v": "a"}])
+    delivery.start(to)
+    eventually(lambda: catalog.rows(name) == [{"id": 1, "v": "a"}], seconds=20, what="the row")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("transform", [DayTransform(), IdentityTransform()], ids=str)
+def test_a_time_before_1970_is_in_its_partition(kinesis, make_stream, start_pipe, catalog, transform):
+    delivery, name = Delivery(kinesis, make_stream, start_pipe), f"web.early_{transform}"
+    times = ["1969-12-30T23:59:59.500000+00:00", "1969-12-31T00:00:00+00:00", "2026-01-31T12:00:00+00:00"]
+    delivery.put({"id": number, "v": it} for number, it in enumerate(times))
+    delivery.start(partitioned(catalog, name, TimestamptzType(), transform))
+    eventually(lambda: ids(catalog, name) == [0, 1, 2], seconds=20, what="the rows")
+    found = [catalog.client.load_table(name).scan(row_filter=f"v = '{it}'").to_arrow()["id"].to_pylist() for it in times]
+    assert found == [[0], [1], [2]]
+
+
+@pytest.mark.nightly
+def test_a_value_without_a_partition_fails_alone(kinesis, make_stream, start_pipe, catalog):
+    delivery = Delivery(kinesis, make_stream, start_pipe)
+    delivery.put({"id": number, "v": it} for number, it in enumerate([-1, -(2**31), 5]))
+    delivery.start(partitioned(catalog, "web.truncated", IntegerType(), TruncateTransform(10)))
+    eventually(lambda: ids(catalog, "web.truncated") == [0, 2], seconds=20, what="the other rows")
+    assert [json.loads(data)["id"] for data, _ in delivery.rejected()] == [1]
+
+
+@pytest.mark.nightly
+def test_a_partition_by_uuid_is_named(kinesis, make_stream, start_pipe, catalog):
+    process = Delivery(kinesis, make_stream, start_pipe).start(
+        partitioned(catalog, "web.tenants", UUIDType(), IdentityTransform())
+    )
+    process.wait_for("the partition field part is a UUID", seconds=20)

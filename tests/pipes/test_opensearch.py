@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import signal
+import threading
+import urllib.request
 from collections.abc import Iterator
-from pipes.programs import OpenSearch
-from pipes.stand_ins import dead_letters_to, manifests, put, reasons
+from pipes.programs import OpenSearch, PipeProcess, wait_until_stable
+from pipes.stand_ins import Request, StandIn, dead_letters_to, manifests, put, reasons
+from pipes.test_formats import LEASE, store, stored
 
 import pytest
+from aws_kinesis_agg.aggregator import AggRecord
 
-from harness.kinesis import eventually
+from harness.kinesis import client, eventually, wait_active
+from harness.server import Server
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +59,7 @@ def test_records_replace_and_delete_their_keys(kinesis, make_stream, start_pipe,
     stream, failed = make_stream(), make_stream()
     opensearch.request(stream, "PUT", {"mappings": {"properties": {"total": {"type": "long"}}}})
     versions = [{"order": {"id": key}, "total": total} for key, total in ((1, 1), (2, 1), (1, "bad"), (1, 2**53 + 1))]
-    put(kinesis, stream, *versions, *({"order": {"id": key}, "op": "delete"} for key in (2, 3)), {"total": 5})
+    put(kinesis, stream, *versions, *({"order": {"id": key}, "op": "delete"} for key in (2.0, 3)), {"total": 5})
     upsert = {"key": ["order.id"], "deleteWhen": [{"data": {"op": ["delete"]}}]}
     to = {"opensearch": {"url": opensearch.url, "index": stream, "upsert": upsert}}
     start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}}))
@@ -71,9 +78,171 @@ def test_dated_indexes_wait_while_they_are_closed_or_blocked(kinesis, make_strea
     put(kinesis, stream, {"at": "2026-02-01T00:30:00+01:00"}, {"at": 1769904000})
     to = {"opensearch": {"url": opensearch.url, "index": stream, "indexDate": {"field": "at"}}}
     process = start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}}))
-    process.wait_for("index_closed_exception")
+    process.wait_for(f"index_closed_exception: closed (index {closed})")
     opensearch.request(f"{closed}/_open", "POST")
     eventually(lambda: [index for index, _ in documents(opensearch, stream)] == [closed], what="the first document")
     opensearch.request(f"{blocked}/_settings", "PUT", {"index.blocks.write": False})
     eventually(lambda: sorted(index for index, _ in documents(opensearch, stream)) == [closed, blocked], what="both documents")
     assert reasons(kinesis, failed) == []
+
+
+def bulk(opensearch, request: Request) -> bytes:
+    call = urllib.request.Request(opensearch.url + request.path, request.body, {"content-type": "application/x-ndjson"})
+    with urllib.request.urlopen(call) as response:
+        return response.read()
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("between", ["nothing", "another worker", "a split"])
+def test_a_late_request_changes_no_later_version(kinesis, make_stream, start_pipe, opensearch, between):
+    """A proxy gives up on the first request, and OpenSearch gets it after all others."""
+    stream = make_stream()
+    opensearch.request(stream, "PUT")
+
+    def answer(request: Request):
+        return (504, {}, "") if request is proxy.requests[0] else (200, {}, bulk(opensearch, request))
+
+    with contextlib.closing(proxy := StandIn(answer)):
+        upsert = {"key": ["id"], "deleteWhen": [{"data": {"op": ["delete"]}}]}
+        manifest = manifests({stream: {"to": {"opensearch": {"url": proxy.url, "index": stream, "upsert": upsert}}}})
+        delete = lambda key: {"id": key, "op": "delete"}  # noqa: E731
+        put(kinesis, stream, {"id": "changed", "n": 1}, {"id": "deleted", "n": 1}, delete("created"))
+        process = start_pipe(manifest)
+        eventually(lambda: len(documents(opensearch, stream)) == 2, what="the first versions")
+        if between == "another worker":
+            process.stop()
+            start_pipe(manifest)
+        if between == "a split":
+            kinesis.split_shard(StreamName=stream, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(2**127))
+            wait_active(kinesis, stream)
+        put(kinesis, stream, {"id": "changed", "n": 2}, delete("deleted"), {"id": "created", "n": 2})
+        expected = {(stream, key): {"id": key, "n": 2} for key in ("changed", "created")}
+        eventually(lambda: documents(opensearch, stream) == expected, what="the second versions")
+        bulk(opensearch, proxy.requests[0])
+    assert documents(opensearch, stream) == expected
+
+
+@pytest.mark.nightly
+def test_a_higher_version_of_another_pipe_loses_no_update(kinesis, make_stream, start_pipe, opensearch):
+    first, second = make_stream(), make_stream()
+    opensearch.request(first, "PUT")
+    to = {"opensearch": {"url": opensearch.url, "index": first, "upsert": {"key": ["id"]}}}
+    start_pipe(manifests({first: {"to": to}, second: {"to": to}}))
+    for number, stream in enumerate([first, second] * 2):
+        put(kinesis, stream, document := {"id": 1, "n": number})
+        eventually(lambda document=document: list(documents(opensearch, first).values()) == [document], what="the update")
+
+
+@pytest.fixture
+def upgraded(tmp_path):
+    """A server of its own, because a pipe of release 743f1a3 looks for others. `start` runs pipes that this release has begun."""
+    processes = []
+
+    def start(pipes: dict[str, dict]) -> PipeProcess:
+        for name in pipes:
+            health = {"stream": "logs", "target": "opensearch", "state": "running", "isReady": True, "rate": ""}
+            store(server, {f"lease/{name}": LEASE, f"health/{name}": health})
+        (tmp_path / "pipes.yaml").write_text(manifests({name: {"stream": "logs", **it} for name, it in pipes.items()}))
+        processes.append(PipeProcess(server, tmp_path / "log", ("--file", str(tmp_path / "pipes.yaml"))))
+        return processes[-1]
+
+    with Server() as server:
+        kinesis = client(server)
+        kinesis.create_stream(StreamName="logs", ShardCount=1)
+        wait_active(kinesis, "logs")
+        yield server, kinesis, start
+        for process in processes:
+            process.kill()
+
+
+def aggregate(kinesis, *numbers: int) -> str:
+    """Puts one record, and returns the ID that release 743f1a3 gives its first document."""
+    packed = AggRecord()
+    for number in numbers:
+        packed.add_user_record("k", json.dumps({"n": number}))
+    written = kinesis.put_record(StreamName="logs", PartitionKey="k", Data=packed.get_contents()[2])
+    return f"{written['ShardId']}-{written['SequenceNumber']}"
+
+
+def numbers(opensearch, index: str) -> list[int]:
+    return sorted(it["n"] for it in documents(opensearch, index).values())
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("kind", ["index", "alias"])
+def test_two_pipes_of_release_743f1a3_share_an_index(upgraded, opensearch, kind):
+    """They have the same former IDs. The first record was in flight, and only one of them has stored its document."""
+    _, kinesis, start = upgraded
+    index = f"shared-{kind}"
+    if kind == "alias":
+        for number in (1, 2):
+            opensearch.request(f"{index}-{number}", "PUT", {"aliases": {index: {"is_write_index": number == 2}}})
+    opensearch.request(f"{index}/_create/{aggregate(kinesis, 1, 2)}?refresh=true", "PUT", {"n": 1})
+    aggregate(kinesis, 3, 4)
+    to = {"opensearch": {"url": opensearch.url, "index": index}}
+    start({name: {"to": to, "filter": [{"data": {"n": it}}]} for name, it in {"odd": [1, 3], "even": [2, 4]}.items()})
+    eventually(lambda: numbers(opensearch, index) == [1, 2, 3, 4], seconds=20, what="each document once")
+
+
+@pytest.mark.nightly
+def test_a_pipe_of_release_743f1a3_changes_its_ids_after_the_upgrade(upgraded, opensearch):
+    server, kinesis, start = upgraded
+    pipes = {"lone": {"to": {"opensearch": {"url": opensearch.url, "index": "lone"}}}}
+    opensearch.request("lone", "PUT")
+    former = aggregate(kinesis, 1)
+    process = start(pipes)
+    eventually(lambda: list(documents(opensearch, "lone")) == [("lone", former)], what="the former ID")
+    process.stop()
+    switch = stored(server, "documents/lone")
+    # As if its minute were over.
+    store(server, {"documents/lone": switch | {"at": switch["at"] - 60_000}})
+    aggregate(kinesis, 2)
+    start(pipes)
+    eventually(lambda: numbers(opensearch, "lone") == [1, 2], what="the second document")
+    assert sorted(key.startswith("lone:logs:") for _, key in documents(opensearch, "lone")) == [False, True]
+
+
+DROPS_EVEN_NUMBERS = """
+import base64, json
+
+def handler(event, context):
+    result = lambda it: "Ok" if json.loads(base64.b64decode(it["data"]))["n"] % 2 else "Dropped"
+    return {"records": [{**it, "result": result(it)} for it in event["records"]]}
+"""
+
+
+@pytest.mark.nightly
+def test_a_transformed_aggregate_in_flight_across_the_upgrade_is_there_once(upgraded, opensearch, start_function):
+    """Release 743f1a3 numbered the members that the function had kept."""
+    _, kinesis, start = upgraded
+    former = aggregate(kinesis, 0, 1, 2, 3)
+    for key, number in {former: 1, f"{former}-1": 3}.items():
+        opensearch.request(f"transformed/_create/{key}", "PUT", {"n": number})
+    aggregate(kinesis, 5)
+    process = start({"lone": {"transform": {}, "to": {"opensearch": {"url": opensearch.url, "index": "transformed"}}}})
+    start_function(DROPS_EVEN_NUMBERS, process.runtime_api)
+    eventually(lambda: 5 in numbers(opensearch, "transformed"), what="the next document")
+    assert numbers(opensearch, "transformed") == [1, 3, 5]
+
+
+@pytest.mark.nightly
+def test_a_worker_that_lost_its_lease_overwrites_nothing(kinesis, make_stream, start_pipe, opensearch):
+    """It is frozen with a batch to repeat, and wakes after another worker has gone on."""
+    stream, is_down = make_stream(), threading.Event()
+    opensearch.request(stream, "PUT")
+    is_down.set()
+    proxy = StandIn(lambda request: (503, {}, "") if is_down.is_set() else (200, {}, bulk(opensearch, request)))
+    with contextlib.closing(proxy):
+        manifest = manifests({stream: {"to": {"opensearch": {"url": proxy.url, "index": stream, "upsert": {"key": ["id"]}}}}})
+        put(kinesis, stream, {"id": 1, "n": 1})
+        frozen = start_pipe(manifest)
+        frozen.wait_for("503")
+        frozen.process.send_signal(signal.SIGSTOP)
+        is_down.clear()
+        start_pipe(manifest)
+        eventually(lambda: numbers(opensearch, stream) == [1], what="the first version")
+        put(kinesis, stream, {"id": 1, "n": 2})
+        eventually(lambda: numbers(opensearch, stream) == [2], what="the second version")
+        frozen.process.send_signal(signal.SIGCONT)
+        wait_until_stable(lambda: len(proxy.requests), seconds=5)
+    assert numbers(opensearch, stream) == [2]

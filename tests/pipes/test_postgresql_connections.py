@@ -8,6 +8,7 @@ import socket
 import subprocess
 from pipes.programs import Postgres
 from pipes.stand_ins import Authority, manifests, put
+from pipes.test_formats import LEASE, store
 
 import psycopg
 
@@ -23,7 +24,7 @@ host all postgres 127.0.0.1/32 trust
 """
 
 
-def test_each_sslmode_connects_as_libpq_does(kinesis, make_stream, start_pipe, tmp_path):
+def test_each_sslmode_connects_as_libpq_does(server, kinesis, make_stream, start_pipe, tmp_path):
     authority = Authority(tmp_path)
     authority.issue("other", "/CN=other")
     ca, client = f"sslrootcert={tmp_path}/ca.crt", f"sslcert={tmp_path}/client.crt&sslkey={tmp_path}/client.key"
@@ -81,13 +82,22 @@ def test_each_sslmode_connects_as_libpq_does(kinesis, make_stream, start_pipe, t
         for at, target in enumerate(targets):
             postgres.query(f"CREATE TABLE t{at} (id int, tls bool DEFAULT has_tls())")
             pipes[f"{stream}-{at}x"] = {"stream": stream, "to": {"postgresql": {**target, "table": f"t{at}"}}}
+        # In release 743f1a3, `require` checked the certificate. Its pipes go on doing so, unless they get a CA.
+        former = {f"{stream}-former": "", f"{stream}-former-with-ca": f"&{ca}"}
+        postgres.query("CREATE TABLE former (pipe text DEFAULT current_setting('application_name'), id int)")
+        store(server, {f"lease/{name}": LEASE for name in former})
+        for name, query in former.items():
+            target = {"url": url(f"postgres@{here}?sslmode=require&application_name={name}{query}"), "table": "former"}
+            pipes = {name: {"stream": stream, "to": {"postgresql": target}}} | pipes
         put(kinesis, stream, {"id": 1})
         process = start_pipe(manifests(pipes, tls=authority.secret()))
-        for name in list(pipes)[-len(denied) :]:
+        for name in [*list(pipes)[-len(denied) :], f"{stream}-former"]:
             is_told = lambda line, name=name: name in line and ("tls.ca" in line or "sslmode" in line)  # noqa: E731
             eventually(lambda is_told=is_told: any(map(is_told, process.log().splitlines())), what=f"the reason of {name}")
         found = "SELECT " + ", ".join(f"(SELECT tls FROM t{at})" for at in range(len(targets)))
         eventually(lambda: postgres.query(found) == [tuple(expected)], what="the rows")
+        eventually(lambda: postgres.query("SELECT pipe FROM former"), what="a row of a former pipe")
+        assert postgres.query("SELECT pipe FROM former") == [(f"{stream}-former-with-ca",)]
 
         # Without extensions, `openssl x509` writes version 1 of X.509, which rustls cannot verify.
         request = subprocess.check_output(["openssl", "req", "-new", "-key", data / "server.key", "-subj", "/CN=old"])

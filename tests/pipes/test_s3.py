@@ -90,3 +90,11 @@ def test_each_record_is_in_exactly_one_file(kinesis, make_stream, start_pipe, st
     eventually(lambda: count() >= total, seconds=120, what="all records")
     assert wait_until_stable(count) == total
     assert store.query("SELECT count(DISTINCT id) FROM read_json(FILES)") == [(total,)]
+
+
+def test_a_missing_bucket_is_named(kinesis, make_stream, start_pipe, store):
+    stream = make_stream()
+    put(kinesis, stream, range(1))
+    process = start_pipe(pipe(store, stream, "format: Raw", "{window: 100ms}").replace("bucket: records", "bucket: missing"))
+    process.wait_for("NoSuchBucket: The specified bucket does not exist", seconds=20)
+    assert "create the bucket" in process.log() and "<?xml" not in process.log()

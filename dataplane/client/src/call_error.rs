@@ -12,7 +12,7 @@ pub enum CallError {
     Connect {
         endpoint: String,
         /// Reason from the operating system or the TLS library.
-        reason: String,
+        reason: std::io::Error,
     },
     /// The credentials or the region contain characters that a signature cannot hold.
     #[error("cannot sign the request: {0}")]
@@ -100,7 +100,9 @@ impl CallError {
     /// What the user can do about the error, if known.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Connect { endpoint, reason } => Some(hint::for_no_connection(endpoint, reason)),
+            Self::Connect { endpoint, reason } => {
+                Some(hint::for_no_connection(endpoint, &reason.to_string()))
+            }
             Self::Refused { status: 413, .. } => Some(
                 "the request is too large for the server, or for a proxy in front of it".to_owned(),
             ),

@@ -32,6 +32,7 @@ const TLS_COMPLAINTS: [&str; 4] = [
 ];
 
 /// A URL that takes POST requests.
+#[derive(Clone)]
 pub(crate) struct HttpEndpoint {
     client: Client,
     url: Url,
@@ -121,6 +122,15 @@ impl HttpEndpoint {
         self
     }
 
+    /// The same with another last part of the path.
+    #[must_use]
+    pub(crate) fn sibling(&self, name: &str) -> Self {
+        Self {
+            url: self.url.join(name).expect("an HTTP URL can be a base"),
+            ..self.clone()
+        }
+    }
+
     /// The URL without its user, password and query.
     pub(crate) fn name(&self) -> String {
         format!("{}{}", self.origin(), self.url.path())
@@ -176,11 +186,15 @@ pub(super) async fn exchange(
 /// Names only the origin, because the path of a webhook is often its token.
 fn failure(error: reqwest::Error) -> DeliveryError {
     let origin = error.url().map(|url| url.origin().ascii_serialization());
-    let message = describe(&error.without_url());
-    connection_failure(match origin {
-        Some(origin) => format!("{origin}: {message}"),
-        None => message,
-    })
+    let error = error.without_url();
+    let message = describe(&error);
+    connection_failure(
+        &error,
+        match origin {
+            Some(origin) => format!("{origin}: {message}"),
+            None => message,
+        },
+    )
 }
 
 impl HttpResponse {

@@ -44,8 +44,8 @@ pub(crate) struct CatalogToken(Arc<Renewing<String>>);
 
 impl CatalogToken {
     /// For after an error of the catalog. One that has restarted may have forgotten a token that has not expired.
-    pub(crate) async fn renew_soon(&self) {
-        self.0.renew_soon().await;
+    pub(crate) fn renew_soon(&self) {
+        self.0.renew_soon();
     }
 }
 
@@ -221,7 +221,7 @@ impl OAuthSession {
         );
         let url = self.property("oauth2-server-uri").unwrap_or(&default);
         let response = self.client.post_form(url, &headers, &form).await;
-        let response = response.map_err(|error| connection_failure(describe(&error)))?;
+        let response = response.map_err(|error| connection_failure(&error, describe(&error)))?;
         let status = response.status();
         if !status.is_success() {
             let message = format!("no OAuth token: {status}: {}", shorten(response.body()));

@@ -15,6 +15,7 @@ mod s3;
 mod tls;
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::Arc;
 
 use anabranch_crds::Secrets;
@@ -25,7 +26,7 @@ use self::aws_identity::IdentitySource;
 pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
 pub(crate) use self::iceberg::CatalogToken;
 pub(crate) use self::postgres::{PostgresPool, is_row_error, postgres_failure, quote, quote_table};
-pub(crate) use self::s3::{S3Stores, s3_failure};
+pub(crate) use self::s3::{S3Stores, is_not_implemented, s3_failure};
 pub(crate) use self::tls::connection_failure;
 use crate::targets::DeliveryError;
 
@@ -33,6 +34,8 @@ use crate::targets::DeliveryError;
 #[derive(Debug)]
 pub struct Connections {
     identity: Arc<IdentitySource>,
+    /// Whether a manifest may name files of the process.
+    reads_files: bool,
 }
 
 impl Connections {
@@ -41,6 +44,16 @@ impl Connections {
         let identity = IdentitySource::discover(|name| std::env::var(name).ok());
         Self {
             identity: Arc::new(identity),
+            reads_files: true,
+        }
+    }
+
+    /// For pipes whose authors may not read the files of the process.
+    #[must_use]
+    pub fn without_files(self) -> Self {
+        Self {
+            reads_files: false,
+            ..self
         }
     }
 }
@@ -50,6 +63,8 @@ impl Connections {
 pub(crate) struct Connector<'a> {
     secrets: &'a Secrets,
     connections: &'a Connections,
+    /// Whether release 743f1a3 has begun the pipe. Set only for the targets that depend on it.
+    pub is_former_pipe: bool,
 }
 
 impl<'a> Connector<'a> {
@@ -57,6 +72,7 @@ impl<'a> Connector<'a> {
         Self {
             secrets,
             connections,
+            is_former_pipe: false,
         }
     }
 
@@ -73,6 +89,21 @@ impl<'a> Connector<'a> {
         let secret = self.secrets.get(name);
         secret.ok_or_else(|| wrong(format!("the Secret {name} does not exist: create it")))
     }
+}
+
+/// The first error of this type among `error` and its causes.
+pub(crate) fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+    let mut causes = std::iter::successors(Some(error), |error| {
+        // The source of an I/O error is not the error that it wraps, but the source of that one.
+        match error
+            .downcast_ref::<std::io::Error>()
+            .and_then(std::io::Error::get_ref)
+        {
+            Some(wrapped) => Some(wrapped as &(dyn Error + 'static)),
+            None => (*error).source(),
+        }
+    });
+    causes.find_map(<dyn Error>::downcast_ref)
 }
 
 fn wrong(message: impl Into<String>) -> DeliveryError {

@@ -29,6 +29,8 @@ const IDLE_MAX: Duration = Duration::from_mins(1);
 pub(crate) struct PostgresPool {
     url: PostgresUrl,
     tls: TlsMaterial,
+    /// Whether `prefer` continues in plain text after a failed handshake, as in release 743f1a3.
+    ignores_failed_handshake: bool,
     /// One for each connection that may be in use. A connection is opened only if none is idle.
     permits: Semaphore,
     /// The last one was used last.
@@ -49,6 +51,11 @@ impl Connector<'_> {
         tls: Option<&TargetTls>,
     ) -> Result<PostgresPool, DeliveryError> {
         let mut url = PostgresUrl::parse(url)?;
+        if url.names_files() && !self.connections.reads_files {
+            return Err(wrong(
+                "url: sslrootcert, sslcert and sslkey cannot name files of a worker: set tls.ca and tls.clientCertificate",
+            ));
+        }
         if let Some(key) = password {
             url.config.password(self.secret(key)?);
         }
@@ -57,9 +64,17 @@ impl Connector<'_> {
             url.ssl_mode = SslMode::VerifyFull;
         }
         let tls = self.tls_material(tls)?;
+        // In release 743f1a3, `require` checked the chain and the name. It had no other way to ask for that.
+        let has_ca = tls.ca.is_some() || url.names_ca();
+        if self.is_former_pipe && url.ssl_mode == SslMode::Require && !has_ca {
+            url.ssl_mode = SslMode::VerifyFull;
+        }
         url.tls(&tls)?;
         Ok(PostgresPool {
             permits: Semaphore::new(url.connections_max),
+            ignores_failed_handshake: self.is_former_pipe
+                && url.ssl_mode == SslMode::Prefer
+                && !has_ca,
             url,
             tls,
             idle: Mutex::default(),
@@ -120,7 +135,8 @@ impl PostgresPool {
             match (self.connect(first, tls.clone()).await, second) {
                 // pg_hba.conf may have a line for the other kind of connection.
                 (Err(error), Some(second))
-                    if error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) =>
+                    if error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+                        || (self.ignores_failed_handshake && error.code().is_none()) =>
                 {
                     self.connect(second, tls).await.map_err(|_| error)
                 }
@@ -179,10 +195,11 @@ pub(crate) fn is_row_error(error: &Error) -> bool {
 pub(crate) fn postgres_failure(error: &Error) -> DeliveryError {
     let Some(reason) = error.as_db_error() else {
         let message = describe(error);
+        // The kinds of tokio-postgres are private.
         if message.contains("does not support TLS") || message.contains("invalid configuration") {
             return wrong(format!("{message}: check the URL and the password"));
         }
-        return connection_failure(message);
+        return connection_failure(error, message);
     };
     let message = match reason.detail() {
         Some(detail) => format!("{}: {detail}", reason.message()),
@@ -208,4 +225,29 @@ pub(crate) fn quote(name: &str) -> String {
 pub(crate) fn quote_table(name: &str) -> String {
     let parts: Vec<String> = name.split('.').map(quote).collect();
     parts.join(".")
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_crds::Secrets;
+
+    use super::*;
+    use crate::Connections;
+
+    #[test]
+    fn a_url_names_no_file_of_a_worker() {
+        let (secrets, connections) = (Secrets::new(), Connections::from_process().without_files());
+        let connector = Connector::new(&secrets, &connections);
+        let error = |query: &str| {
+            let pool = connector.postgres(&format!("postgresql://db/app?{query}"), None, None);
+            pool.err().map(|it| it.to_string())
+        };
+        for query in ["sslrootcert=ca.crt", "sslcert=tls.crt&sslkey=tls.key"] {
+            assert!(
+                error(query).is_some_and(|it| it.contains("set tls.ca")),
+                "{query}"
+            );
+        }
+        assert_eq!(error("sslrootcert=system"), None);
+    }
 }

@@ -99,6 +99,14 @@ impl PostgresUrl {
         })
     }
 
+    pub(super) fn names_files(&self) -> bool {
+        self.names_ca() || self.certificate_file.is_some()
+    }
+
+    pub(super) fn names_ca(&self) -> bool {
+        self.ca_file.is_some()
+    }
+
     /// Reads the files again, because they can be renewed. What `secrets` has replaces them.
     pub(super) fn tls(&self, secrets: &TlsMaterial) -> Result<ClientConfig, DeliveryError> {
         let mut material = secrets.clone();

@@ -1,9 +1,9 @@
 //! A token that expires, and is replaced in time.
 
 use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -12,7 +12,11 @@ use crate::targets::DeliveryError;
 /// A token that claims to last longer is replaced earlier.
 const LIFETIME_MAX: Duration = Duration::from_hours(12);
 
-pub(super) struct Renewing<T>(Mutex<Option<Current<T>>>);
+pub(super) struct Renewing<T> {
+    current: Mutex<Option<Current<T>>>,
+    /// Held by the one caller that fetches.
+    fetching: tokio::sync::Mutex<()>,
+}
 
 struct Current<T> {
     token: T,
@@ -22,21 +26,30 @@ struct Current<T> {
 
 impl<T: Clone> Renewing<T> {
     pub(super) fn new() -> Self {
-        Self(Mutex::new(None))
+        Self {
+            current: Mutex::new(None),
+            fetching: tokio::sync::Mutex::new(()),
+        }
     }
 
     /// The current token. After half of its lifetime, one caller awaits `fetch`, which returns a new token and its lifetime.
-    /// While that fails, the old token serves until it expires.
+    /// Meanwhile, and while that fails, the old token serves until it expires.
     pub(super) async fn get(
         &self,
         fetch: impl Future<Output = Result<(T, Duration), DeliveryError>>,
     ) -> Result<T, DeliveryError> {
-        let mut current = self.0.lock().await;
-        let asked = Instant::now();
-        if let Some(current) = current.as_ref().filter(|it| asked < it.renew_at) {
-            return Ok(current.token.clone());
+        let _fetching = match (self.fetching.try_lock(), self.before(|it| it.expires_at)) {
+            (Ok(guard), _) => guard,
+            (Err(_), Some(token)) => return Ok(token),
+            (Err(_), None) => self.fetching.lock().await,
+        };
+        if let Some(token) = self.before(|it| it.renew_at) {
+            return Ok(token);
         }
-        match fetch.await {
+        let asked = Instant::now();
+        let fetched = fetch.await;
+        let mut current = self.lock();
+        match fetched {
             Ok((token, lifetime)) => {
                 let lifetime = lifetime.min(LIFETIME_MAX);
                 *current = Some(Current {
@@ -59,10 +72,21 @@ impl<T: Clone> Renewing<T> {
     }
 
     /// Makes the next call fetch a token.
-    pub(super) async fn renew_soon(&self) {
-        if let Some(current) = self.0.lock().await.as_mut() {
+    pub(super) fn renew_soon(&self) {
+        if let Some(current) = self.lock().as_mut() {
             current.renew_at = Instant::now();
         }
+    }
+
+    /// The token, unless this time of it has come.
+    fn before(&self, time: impl Fn(&Current<T>) -> Instant) -> Option<T> {
+        let current = self.lock();
+        let current = current.as_ref().filter(|it| Instant::now() < time(it));
+        current.map(|it| it.token.clone())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Current<T>>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -74,7 +98,9 @@ impl<T> fmt::Debug for Renewing<T> {
 
 #[cfg(test)]
 mod tests {
-    use std::future::ready;
+    use std::future::{pending, ready};
+
+    use futures_util::FutureExt as _;
 
     use super::*;
 
@@ -93,5 +119,20 @@ mod tests {
         assert_eq!(tokens.get(down()).await, Ok(2));
         wait(1).await;
         assert!(tokens.get(down()).await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fetch_that_hangs_holds_up_only_callers_without_a_valid_token() {
+        let tokens = Renewing::new();
+        let issue = |token: u8| ready(Ok((token, Duration::from_secs(100))));
+        assert_eq!(tokens.get(issue(1)).await, Ok(1));
+        tokio::time::advance(Duration::from_secs(50)).await;
+        let mut hanging = Box::pin(tokens.get(pending()));
+        assert_eq!((&mut hanging).now_or_never(), None);
+        assert_eq!(tokens.get(issue(2)).now_or_never(), Some(Ok(1)));
+        tokio::time::advance(Duration::from_secs(50)).await;
+        assert_eq!(tokens.get(issue(2)).now_or_never(), None);
+        drop(hanging);
+        assert_eq!(tokens.get(issue(2)).await, Ok(2));
     }
 }

@@ -15,13 +15,14 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientOptions, CredentialProvider, RetryConfig};
-use reqwest::Url;
+use reqwest::{Method, StatusCode, Url};
 use rustls::ClientConfig;
+use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::http::{build, client_builder};
-use super::{AwsCredentials, Connector, connection_failure, wrong};
-use crate::targets::{DeliveryError, describe};
+use super::{AwsCredentials, Connector, cause, connection_failure, wrong};
+use crate::targets::{DeliveryError, describe, shorten};
 
 /// How long the response to a request without a body may take.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -139,25 +140,45 @@ fn store(
 
 /// No error of a store is about a record.
 pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
-    if let object_store::Error::Generic { source, .. } = error
-        && let Some(cause) = source.downcast_ref::<DeliveryError>()
-    {
-        return cause.clone();
+    if let Some(own) = cause::<DeliveryError>(error) {
+        return own.clone();
     }
     let message = describe(error);
-    match error {
-        object_store::Error::PermissionDenied { .. }
-        | object_store::Error::Unauthenticated { .. } => wrong(format!(
-            "{message}: check the credentials and their permissions"
-        )),
-        _ if message.contains("NoSuchBucket") => wrong(format!("{message}: create the bucket")),
-        _ if message.contains("AuthorizationHeaderMalformed")
-            || message.contains("configured region") =>
-        {
-            wrong(format!("{message}: check the region"))
+    let hint = match (error, cause::<Refusal>(error)) {
+        (
+            object_store::Error::PermissionDenied { .. }
+            | object_store::Error::Unauthenticated { .. },
+            _,
+        ) => "check the credentials and their permissions",
+        (_, Some(it)) if it.code == "NoSuchBucket" => "create the bucket",
+        (_, Some(it)) if it.status == 301 || it.code == "AuthorizationHeaderMalformed" => {
+            "check the region"
         }
-        _ => connection_failure(message),
-    }
+        _ => return connection_failure(error, message),
+    };
+    wrong(format!("{message}: {hint}"))
+}
+
+/// Whether the store lacks the method or a header of the request.
+pub(crate) fn is_not_implemented(error: &object_store::Error) -> bool {
+    cause::<Refusal>(error).is_some_and(|it| it.status == 501 || it.code == "NotImplemented")
+}
+
+/// An error response. The library keeps the status and the body of those that it has no variant for in a private type.
+/// Source: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
+#[derive(Debug, thiserror::Error)]
+#[error("{status}: {reason}")]
+struct Refusal {
+    status: StatusCode,
+    code: String,
+    reason: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ErrorBody {
+    code: String,
+    message: String,
 }
 
 #[async_trait]
@@ -201,7 +222,29 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let upload_ms = request.body().content_length() / UPLOAD_RATE_MIN;
         let limit = RESPONSE_TIMEOUT + Duration::from_millis(upload_ms as u64);
+        let is_put = request.method() == Method::PUT;
         let response = timeout(limit, HttpService::call(&self.0, request)).await;
-        response.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?
+        let response =
+            response.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))??;
+        let status = response.status();
+        if !matches!(
+            (status.as_u16(), is_put),
+            (301 | 400 | 501, _) | (404, true)
+        ) {
+            return Ok(response);
+        }
+        let body = response.into_body().bytes().await?;
+        let parsed = quick_xml::de::from_str::<ErrorBody>(&String::from_utf8_lossy(&body));
+        let ErrorBody { code, message } = parsed.unwrap_or_default();
+        let reason = match code.as_str() {
+            "" => shorten(&body),
+            _ => shorten(format!("{code}: {message}").as_bytes()),
+        };
+        let refusal = Refusal {
+            status,
+            code,
+            reason,
+        };
+        Err(HttpError::new(HttpErrorKind::Unknown, refusal))
     }
 }

@@ -11,10 +11,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, InconsistentKeys, SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error,
+    InconsistentKeys, SignatureScheme,
 };
 
-use super::{Connector, wrong};
+use super::{Connector, cause, wrong};
 use crate::targets::DeliveryError;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> =
@@ -208,16 +209,22 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Classifies an error of a connection by its text. The libraries wrap the errors of rustls in types that hide them.
-pub(crate) fn connection_failure(message: String) -> DeliveryError {
-    let hint = if message.contains("UnknownIssuer") {
-        "set tls.ca to the CA of the target"
-    } else if message.contains("invalid peer certificate") {
-        "check the host in the URL, tls.ca and the certificate of the target"
-    } else if message.contains("received fatal alert") && !message.contains("InternalError") {
-        "check tls.clientCertificate"
-    } else {
-        return DeliveryError::Target(message);
+/// Classifies an error of a connection, which `message` describes.
+pub(crate) fn connection_failure(
+    error: &(dyn std::error::Error + 'static),
+    message: String,
+) -> DeliveryError {
+    let hint = match cause::<Error>(error) {
+        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "set tls.ca to the CA of the target"
+        }
+        Some(Error::InvalidCertificate(_)) => {
+            "check the host in the URL, tls.ca and the certificate of the target"
+        }
+        Some(Error::AlertReceived(alert)) if *alert != AlertDescription::InternalError => {
+            "check tls.clientCertificate"
+        }
+        _ => return DeliveryError::Target(message),
     };
     wrong(format!("{message}: {hint}"))
 }

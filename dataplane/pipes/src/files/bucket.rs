@@ -1,13 +1,16 @@
 //! Names the files of a pipe, and puts them into a bucket.
 
+use std::time::SystemTime;
+
+use anabranch_client::timestamp;
 use anabranch_crds::pipe::{Compression, FileFormat, S3Location};
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
-use object_store::{Error, ObjectStoreExt as _, PutPayload};
+use object_store::{Error, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload};
 
 use super::encoding::{Content, encode, extension};
 use crate::batch::{Origin, UserRecord};
-use crate::connection::{Connector, s3_failure};
+use crate::connection::{Connector, is_not_implemented, s3_failure};
 use crate::targets::DeliveryError;
 
 /// The limit of Amazon S3.
@@ -16,6 +19,17 @@ const KEY_BYTES_MAX: usize = 1_024;
 const NAME_BYTES_MAX: usize = 64;
 /// `/year=2026/month=01/day=31/hour=12/`.
 const TIME_BYTES_MAX: usize = 36;
+/// Hive, Spark and Trino skip names that start with an underscore.
+const PROBE: &str = "_anabranch_probe";
+/// In milliseconds. Records expire after a day or more, so those next to a younger one have not.
+const RECENT_AGE_MAX: i64 = 3_600_000;
+
+#[derive(PartialEq, Eq)]
+enum Creation {
+    Written,
+    Existed,
+    Unsupported,
+}
 
 #[derive(Debug)]
 pub(super) struct Bucket {
@@ -72,6 +86,17 @@ impl Bucket {
         format!("{}-{name}.{extension}", self.pipe)
     }
 
+    /// `None` if the store does not say: a pipe needs only the permission to write.
+    pub(super) async fn has(&self, path: &Path) -> Result<Option<bool>, DeliveryError> {
+        match self.store.head(path).await {
+            Ok(_) => Ok(Some(true)),
+            Err(Error::NotFound { .. }) => Ok(Some(false)),
+            Err(Error::PermissionDenied { .. }) => Ok(None),
+            Err(error) if is_not_implemented(&error) => Ok(None),
+            Err(error) => Err(s3_failure(&error)),
+        }
+    }
+
     /// Keeps the file of an earlier worker: some of its records may have expired since.
     pub(super) async fn put(
         &self,
@@ -80,18 +105,74 @@ impl Bucket {
         records: &[&UserRecord],
         origin: Origin,
     ) -> Result<(), DeliveryError> {
-        if origin != Origin::New {
-            match self.store.head(path).await {
-                Ok(_) => return Ok(()),
-                // A pipe needs only the permission to write.
-                Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => {}
-                // A store that only takes uploads. The library has no type for this status.
-                Err(error) if error.to_string().contains("501 Not Implemented") => {}
-                Err(error) => return Err(s3_failure(&error)),
+        let exists = match origin {
+            Origin::New => Some(false),
+            _ => self.has(path).await?,
+        };
+        if exists == Some(true) {
+            return Ok(());
+        }
+        let must_keep = exists.is_none() && may_lack_records(records, origin);
+        let unsafe_to_write = || {
+            DeliveryError::Configuration(format!(
+                "{path} may exist, with records that the stream no longer has, and the store ignores If-None-Match: \
+                 allow s3:GetObject and s3:ListBucket"
+            ))
+        };
+        if must_keep && !self.honours_conditions().await? {
+            return Err(unsafe_to_write());
+        }
+        let file = PutPayload::from(encode(content, self.compression, records).await?);
+        if exists.is_none() && self.create(path, file.clone()).await? != Creation::Unsupported {
+            return Ok(());
+        }
+        if must_keep {
+            return Err(unsafe_to_write());
+        }
+        let put = self.store.put(path, file).await;
+        put.map(drop).map_err(|error| s3_failure(&error))
+    }
+
+    /// Writes a file unless it exists, which needs no permission to read.
+    /// Source: <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html>
+    async fn create(&self, path: &Path, file: PutPayload) -> Result<Creation, DeliveryError> {
+        let is_precondition =
+            |it: &Error| matches!(it, Error::Precondition { .. } | Error::NotModified { .. });
+        match self
+            .store
+            .put_opts(path, file, PutMode::Create.into())
+            .await
+        {
+            Ok(_) => Ok(Creation::Written),
+            // The library has this variant for 409 too, which only says that another request is under way.
+            Err(Error::AlreadyExists { source, .. })
+                if source.downcast_ref().is_some_and(is_precondition) =>
+            {
+                Ok(Creation::Existed)
+            }
+            Err(error) if is_not_implemented(&error) => Ok(Creation::Unsupported),
+            Err(error) => Err(s3_failure(&error)),
+        }
+    }
+
+    /// Some stores ignore the condition without an error, so it is tried on an empty object.
+    async fn honours_conditions(&self) -> Result<bool, DeliveryError> {
+        let probe = Path::from(format!("{}{PROBE}", self.prefix));
+        for _ in 0..2 {
+            if self.create(&probe, PutPayload::new()).await? == Creation::Existed {
+                return Ok(true);
             }
         }
-        let file = encode(content, self.compression, records).await?;
-        let put = self.store.put(path, PutPayload::from(file)).await;
-        put.map(drop).map_err(|error| s3_failure(&error))
+        Ok(false)
+    }
+}
+
+/// Whether the file of the earlier worker can have more than `records`. Release 743f1a3 did not count them.
+fn may_lack_records(records: &[&UserRecord], origin: Origin) -> bool {
+    let recent = timestamp(SystemTime::now()).as_millis() - RECENT_AGE_MAX;
+    match origin {
+        Origin::New | Origin::Resumed => false,
+        Origin::ResumedInPart => true,
+        Origin::ResumedFromOldPaths => records.iter().any(|it| it.arrival_millis() < recent),
     }
 }

@@ -1,9 +1,11 @@
 //! Adds files to an Iceberg table exactly once.
 //!
-//! Each commit notes the name of its files in the summary of the snapshot. A worker that repeats a commit finds it there.
+//! Each commit notes the name of its files in the summary of the snapshot, and in a property of the table, which outlasts the
+//! snapshot. A worker that repeats a commit finds it there.
 //! Source: <https://iceberg.apache.org/spec/#snapshots>
 
 use std::collections::HashMap;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
@@ -14,25 +16,38 @@ use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, TableCommit, TableCreation, TableIdent,
 };
 use iceberg_catalog_rest::RestCatalog;
+use jiff::Timestamp;
 
 /// The property of a snapshot with the pipe and the name of the files.
 const FILES: &str = "anabranch.files";
+/// The values of the table's property `anabranch.files.PIPE/NAME`. Only a user writes the second one.
+const COMMITTED: &str = "committed";
+const MISSING: &str = "missing";
+/// How many properties a pipe keeps. Only its last batch can be repeated, but a replay commits beside it.
+const PROPERTIES_MAX: usize = 10;
+/// How far the clocks of the table's writers may differ, in milliseconds.
+const CLOCK_MARGIN: i64 = 300_000;
 
 /// The catalog for one commit. A commit reads the table again each time before it replaces it, and fails here if the table has
 /// these files already.
 #[derive(Debug)]
 pub(super) struct CommitOnce<'a> {
     catalog: &'a RestCatalog,
-    files: String,
+    pipe: &'a str,
+    name: &'a str,
     is_done: AtomicBool,
+    /// The UUID of the table and the ID of its schema, for which the files were written.
+    written_for: OnceLock<(u128, i32)>,
 }
 
 impl<'a> CommitOnce<'a> {
-    pub(super) fn new(catalog: &'a RestCatalog, pipe: &str, name: &str) -> Self {
+    pub(super) fn new(catalog: &'a RestCatalog, pipe: &'a str, name: &'a str) -> Self {
         Self {
             catalog,
-            files: format!("{pipe}/{name}"),
+            pipe,
+            name,
             is_done: AtomicBool::new(false),
+            written_for: OnceLock::new(),
         }
     }
 
@@ -43,16 +58,98 @@ impl<'a> CommitOnce<'a> {
 
     pub(super) async fn append(&self, table: &Table, files: Vec<DataFile>) -> iceberg::Result<()> {
         let transaction = Transaction::new(table);
-        let summary = HashMap::from([(FILES.to_owned(), self.files.clone())]);
+        let summary = HashMap::from([(FILES.to_owned(), self.files())]);
         let append = transaction.fast_append().with_check_duplicate(false);
         let append = append.set_snapshot_properties(summary);
         let transaction = append.add_data_files(files).apply(transaction)?;
+        let properties = transaction.update_table_properties();
+        let mut properties = properties.set(self.property(), COMMITTED.to_owned());
+        for outdated in self.outdated_properties(table.metadata()) {
+            properties = properties.remove(outdated);
+        }
+        let transaction = properties.apply(transaction)?;
         transaction.commit(self).await.map(drop)
     }
 
+    /// The start of the name of each data file.
+    pub(super) fn file_prefix(&self) -> String {
+        format!("{}-{}-", self.pipe, self.name)
+    }
+
+    /// Whether a snapshot has expired that could have had the files. Release 743f1a3 noted them only there.
+    pub(super) fn may_have_expired(&self, metadata: &TableMetadata) -> bool {
+        let mut after_gaps = metadata
+            .snapshots()
+            .filter(|it| match it.parent_snapshot_id() {
+                Some(parent) => metadata.snapshot_by_id(parent).is_none(),
+                None => it.sequence_number() > 1,
+            });
+        self.noted(metadata) != Some(MISSING)
+            && after_gaps.any(|it| {
+                let time =
+                    Timestamp::from_millisecond(it.timestamp_ms().saturating_add(CLOCK_MARGIN));
+                // A name starts with the time of its plan.
+                time.is_ok_and(|it| it.strftime("%Y%m%dT%H%M%SZ").to_string().as_str() > self.name)
+            })
+    }
+
+    /// Whether the current snapshot lists one of the files. After a compaction, it does not.
+    pub(super) async fn has_data_file(&self, table: &Table) -> iceberg::Result<bool> {
+        let Some(snapshot) = table.metadata().current_snapshot() else {
+            return Ok(false);
+        };
+        let prefix = format!("/{}", self.file_prefix());
+        let manifests = table.manifest_list_reader(snapshot).load().await?;
+        for manifest in manifests.entries() {
+            let manifest = table.manifest_reader().read(manifest).await?;
+            if (manifest.entries().iter()).any(|it| it.file_path().contains(&prefix)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// For the user, if nothing in the table says whether it has the files.
+    pub(super) fn question(&self) -> String {
+        format!(
+            "snapshots have expired, so the table may have the last batch of release 743f1a3: \
+             set its property {} to {COMMITTED} or to {MISSING}",
+            self.property()
+        )
+    }
+
+    fn files(&self) -> String {
+        format!("{}/{}", self.pipe, self.name)
+    }
+
+    fn property(&self) -> String {
+        format!("{FILES}.{}", self.files())
+    }
+
+    fn noted<'m>(&self, metadata: &'m TableMetadata) -> Option<&'m str> {
+        metadata
+            .properties()
+            .get(&self.property())
+            .map(String::as_str)
+    }
+
+    fn outdated_properties(&self, metadata: &TableMetadata) -> Vec<String> {
+        let (prefix, own) = (format!("{FILES}.{}/", self.pipe), self.property());
+        let keys = metadata.properties().keys();
+        let mut keys: Vec<_> = keys
+            .filter(|it| it.starts_with(&prefix) && **it != own)
+            .cloned()
+            .collect();
+        keys.sort_unstable();
+        keys.truncate(keys.len().saturating_sub(PROPERTIES_MAX - 1));
+        keys
+    }
+
     fn contains_files(&self, metadata: &TableMetadata) -> bool {
+        let files = self.files();
         let mut summaries = metadata.snapshots().map(|snapshot| snapshot.summary());
-        summaries.any(|summary| summary.additional_properties.get(FILES) == Some(&self.files))
+        self.noted(metadata) == Some(COMMITTED)
+            || summaries.any(|summary| summary.additional_properties.get(FILES) == Some(&files))
     }
 }
 
@@ -66,6 +163,12 @@ impl Catalog for CommitOnce<'_> {
                 ErrorKind::PreconditionFailed,
                 "the table has these files already",
             ));
+        }
+        let metadata = table.metadata();
+        let found = (metadata.uuid().as_u128(), metadata.current_schema_id());
+        if *self.written_for.get_or_init(|| found) != found {
+            let message = "the table or its schema was replaced, so the batch is written again";
+            return Err(Error::new(ErrorKind::PreconditionFailed, message));
         }
         Ok(table)
     }

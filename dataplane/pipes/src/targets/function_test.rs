@@ -93,6 +93,7 @@ impl Service {
             kinesis: Arc::new(kinesis.expect("a client")),
             http: crate::http_client().expect("a client"),
             connections: crate::Connections::from_process(),
+            memory_limit: 1 << 30,
             function_url: Box::new(move |_| url.clone()),
         });
         let function = pipe.function().expect("a function");

@@ -29,6 +29,7 @@ use crate::decode::RecordError;
 
 pub(crate) use error::{DeliveryError, Rejection, describe, shorten};
 pub(crate) use open::{open, open_transform};
+pub(crate) use opensearch::{DOCUMENTS, VERSIONS};
 pub(crate) use stream::StreamTarget;
 #[cfg(test)]
 pub(crate) use window::ShardWindow;
@@ -43,6 +44,8 @@ pub(crate) struct Capabilities {
     pub bytes_max: usize,
     /// The engine abandons any call after this time, and counts that as an outage.
     pub timeout: Duration,
+    /// Whether it uses [`UserRecord::kept_before`]. After a crash, a transformation then gets all parts of a record again.
+    pub counts_kept_parts: bool,
 }
 
 impl Capabilities {
@@ -53,6 +56,7 @@ impl Capabilities {
         records_max: usize::MAX,
         bytes_max: usize::MAX,
         timeout: Duration::from_mins(5),
+        counts_kept_parts: false,
     };
 }
 
@@ -112,6 +116,17 @@ pub(crate) trait Target: Debug + Send + Sync {
     /// [`DeliveryError::Superseded`].
     async fn checkpoint(&self, _shard_key: &str) -> Result<Option<Checkpoint>, DeliveryError> {
         Ok(None)
+    }
+
+    /// Whether the target is now behind a checkpoint that it has returned or confirmed, as after a failover. Changes nothing.
+    async fn has_lost(&self) -> Result<bool, DeliveryError> {
+        Ok(false)
+    }
+
+    /// For the one record of a resumed batch of files, which [`Self::check`] rejects: whether the target has its file. The
+    /// earlier worker has then delivered the record by its own rules, or given it up.
+    async fn has_file(&self, _batch: &Batch<'_>) -> Result<bool, DeliveryError> {
+        Ok(false)
     }
 
     /// The tumbling window of a record, in milliseconds since 1970. A batch has records of one window.

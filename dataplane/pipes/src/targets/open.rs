@@ -18,6 +18,8 @@ use super::{DeliveryError, ShardStates, Target, Transform};
 use crate::configured::ConfiguredPipe;
 use crate::environment::Environment;
 use crate::files::{IcebergTable, RedshiftTable, S3Files};
+use crate::former::is_former;
+use crate::state::PipeState;
 
 pub(crate) async fn open(
     configured: &ConfiguredPipe,
@@ -25,7 +27,11 @@ pub(crate) async fn open(
     states: Arc<dyn ShardStates>,
 ) -> Result<Arc<dyn Target>, DeliveryError> {
     let pipe = &configured.pipe;
-    let connector = configured.connector(environment);
+    let state = PipeState::new(Arc::clone(&environment.kinesis));
+    let mut connector = configured.connector(environment);
+    if let Spec::Postgres(_) | Spec::Redshift(_) | Spec::OpenSearch(_) = pipe.target {
+        connector.is_former_pipe = is_former(&state, &pipe.name).await?;
+    }
     Ok(match &pipe.target {
         Spec::Function(settings) => {
             let function = FunctionTarget::new(pipe, settings, environment);
@@ -46,7 +52,9 @@ pub(crate) async fn open(
         Spec::Postgres(settings) => {
             Arc::new(PostgresTarget::open(pipe, settings, connector).await?)
         }
-        Spec::OpenSearch(settings) => Arc::new(OpenSearchTarget::new(pipe, settings, connector)?),
+        Spec::OpenSearch(settings) => Arc::new(OpenSearchTarget::new(
+            pipe, settings, connector, state, states,
+        )?),
         Spec::S3(it) => Arc::new(S3Files::open(pipe, it, connector, states).await?),
         Spec::Iceberg(it) => Arc::new(IcebergTable::open(pipe, it, connector).await?),
         Spec::Redshift(it) => Arc::new(RedshiftTable::open(pipe, it, connector).await?),

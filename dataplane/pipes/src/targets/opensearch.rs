@@ -3,26 +3,35 @@
 //! The ID of a document follows from its record or from its key, so sending a record again changes nothing.
 //! Source: <https://docs.opensearch.org/latest/api-reference/document-apis/bulk/>
 
+mod former_ids;
 mod response;
+mod versions;
 
-use std::collections::HashSet;
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::pipe::{IndexDate, OpenSearchService};
 use anabranch_crds::{DesiredPipe, pipe};
 use async_trait::async_trait;
 use base64_simd::STANDARD;
-use jiff::Timestamp;
+use jiff::civil::DateTime;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 
+pub(crate) use self::former_ids::DOCUMENTS;
+use self::former_ids::FormerIds;
+pub(crate) use self::versions::VERSIONS;
+use self::versions::Versions;
 use super::one_by_one::after;
 use super::upsert::Upsert;
-use super::{Capabilities, DeliveryError, Rejection, Target};
+use super::{Capabilities, DeliveryError, Rejection, ShardStates, Target};
 use crate::batch::{Batch, Prepared, UserRecord};
 use crate::connection::{AwsSigner, Connector, HttpEndpoint, sensitive_header};
 use crate::decode::RecordError;
-use crate::json::{Kind, write_string};
-use crate::mapping::{AddedFields, FieldPath, event_time};
+use crate::json::{Kind, Number, write_string};
+use crate::mapping::{AddedFields, EPOCH, FieldPath, event_time};
+use crate::state::PipeState;
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const RECORDS_MAX: usize = 10_000;
@@ -31,8 +40,8 @@ const BYTES_MAX: usize = 9 << 20;
 /// About the size of the line before each document.
 const ACTION_BYTES: usize = 200;
 const ID_BYTES_MAX: usize = 512;
-/// Release 743f1a3 counts the generations of a pipe from 0. Later releases start at the time of its creation.
-const FORMER_GENERATIONS: u64 = 1 << 32;
+/// How often a batch is sent with ever higher versions, before the engine reports the conflict.
+const CONFLICTS_MAX: usize = 5;
 
 #[derive(Debug)]
 pub(crate) struct OpenSearchTarget {
@@ -40,6 +49,10 @@ pub(crate) struct OpenSearchTarget {
     dated_index: Option<DatedIndex>,
     fields: AddedFields,
     upsert: Option<(Upsert, Vec<FieldPath>)>,
+    /// For `upsert`.
+    versions: Versions,
+    /// For a pipe that release 743f1a3 has begun, which had neither `upsert` nor `indexDate`.
+    former_ids: Option<FormerIds>,
 }
 
 #[derive(Debug)]
@@ -65,11 +78,17 @@ impl OpenSearchTarget {
         pipe: &DesiredPipe,
         settings: &pipe::OpenSearchTarget,
         connector: Connector<'_>,
+        state: PipeState,
+        states: Arc<dyn ShardStates>,
     ) -> Result<Self, DeliveryError> {
         let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
         let date = settings.index_date.as_ref();
+        let endpoint = endpoint(settings, connector)?;
+        let is_former = connector.is_former_pipe && upsert.is_none() && date.is_none();
         Ok(Self {
-            endpoint: endpoint(settings, connector)?,
+            former_ids: is_former.then(|| FormerIds::new(state.clone(), &endpoint)),
+            versions: Versions::new(state, &pipe.name, states),
+            endpoint,
             dated_index: date
                 .map(|date| DatedIndex::new(&settings.index, date))
                 .transpose()?,
@@ -109,6 +128,36 @@ impl OpenSearchTarget {
         });
         operations.collect()
     }
+
+    async fn bulk(
+        &self,
+        body: Vec<u8>,
+        count: usize,
+    ) -> Result<Vec<Result<(), DeliveryError>>, DeliveryError> {
+        let lines = HeaderValue::from_static("application/x-ndjson");
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, lines)]);
+        let response = self.endpoint.post(headers, body.into(), TIMEOUT).await?;
+        response::results(&response, count)
+    }
+
+    /// A conflict confirms nothing. Another shard has the key too, or this worker has lost its lease and gets no new version.
+    async fn send_upserts(
+        &self,
+        batch: &Batch<'_>,
+        operations: &[Operation],
+    ) -> Result<(), DeliveryError> {
+        for _ in 0..CONFLICTS_MAX {
+            let version = self.versions.next(batch.shard_key).await?;
+            let body = body(batch, operations, &HashMap::new(), Some(version));
+            let results = self.bulk(body, operations.len()).await?;
+            if !results.contains(&Err(DeliveryError::Superseded)) {
+                return outcome(operations, results);
+            }
+            self.versions.forget(batch.shard_key).await;
+        }
+        let message = "another writer gives the documents higher versions than this pipe";
+        Err(DeliveryError::Target(message.to_owned()))
+    }
 }
 
 #[async_trait]
@@ -117,6 +166,7 @@ impl Target for OpenSearchTarget {
         Capabilities {
             records_max: RECORDS_MAX,
             bytes_max: BYTES_MAX,
+            counts_kept_parts: self.former_ids.is_some(),
             ..Capabilities::DEFAULT
         }
     }
@@ -129,7 +179,7 @@ impl Target for OpenSearchTarget {
             .filter(|it| it.as_ptr() != record.data.0.as_ptr());
         record.prepared = Some(Prepared {
             bytes: ACTION_BYTES + own.map_or(0, bytes::Bytes::len),
-            value: std::sync::Arc::new(operation),
+            value: Arc::new(operation),
         });
         Ok(())
     }
@@ -143,19 +193,21 @@ impl Target for OpenSearchTarget {
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         let operations = self.operations(batch)?;
-        let headers = HeaderMap::from_iter([(
-            CONTENT_TYPE,
-            HeaderValue::from_static("application/x-ndjson"),
-        )]);
-        let response = self
-            .endpoint
-            .post(headers, body(batch, &operations).into(), TIMEOUT)
-            .await?;
-        outcome(&operations, response::results(&response, operations.len())?)
+        if self.upsert.is_some() {
+            return self.send_upserts(batch, &operations).await;
+        }
+        let mut former_ids = HashMap::new();
+        if let Some(former) = &self.former_ids {
+            let documents = operations.iter().map(|it| it.document.as_deref());
+            let documents: Vec<_> = documents.map(Option::unwrap_or_default).collect();
+            former_ids = former.of(batch, &documents).await?;
+        }
+        let body = body(batch, &operations, &former_ids, None);
+        outcome(&operations, self.bulk(body, operations.len()).await?)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        let body = body(batch, &self.operations(batch)?);
+        let body = body(batch, &self.operations(batch)?, &HashMap::new(), None);
         let body = String::from_utf8_lossy(&body).trim().replace('\n', " ");
         Ok(format!("POST {} {body}", self.endpoint.name()))
     }
@@ -199,7 +251,7 @@ impl DatedIndex {
             field: date.field.as_deref().map(FieldPath::new),
         };
         let wrong = |reason| DeliveryError::Configuration(format!("indexDate.format: {reason}"));
-        dated.at(Timestamp::UNIX_EPOCH).map_err(wrong)?;
+        dated.at(EPOCH).map_err(wrong)?;
         Ok(dated)
     }
 
@@ -207,11 +259,11 @@ impl DatedIndex {
     fn of(&self, record: &UserRecord) -> Result<String, RecordError> {
         let time = |field| event_time(record, field, None);
         let time = time(self.field.as_ref())?.or(time(None)?);
-        let index = self.at(time.unwrap_or_default());
+        let index = self.at(time.unwrap_or(EPOCH));
         index.map_err(RecordError::IndexDate)
     }
 
-    fn at(&self, time: Timestamp) -> Result<String, String> {
+    fn at(&self, time: DateTime) -> Result<String, String> {
         let date = jiff::fmt::strtime::format(&self.format, time).map_err(|it| it.to_string())?;
         Ok(format!("{}-{}", self.prefix, date.to_lowercase()))
     }
@@ -223,7 +275,8 @@ fn key(record: &UserRecord, paths: &[FieldPath]) -> Result<String, RecordError> 
     let values = paths.iter().map(|path| {
         let value = path.find(root).and_then(|node| match node.kind() {
             Kind::String => node.text(),
-            Kind::Number | Kind::True | Kind::False => Some(node.raw().into()),
+            Kind::Number => Some(number_key(node.raw())),
+            Kind::True | Kind::False => Some(node.raw().into()),
             _ => None,
         });
         let value = value.ok_or_else(|| RecordError::NoKey {
@@ -241,21 +294,23 @@ fn key(record: &UserRecord, paths: &[FieldPath]) -> Result<String, RecordError> 
     Ok(key)
 }
 
-/// A pipe that release 743f1a3 started keeps the IDs of that release, because it may have sent any record with such an ID.
-/// They lack the stream, so records of two such pipes can have the same.
-fn record_id(batch: &Batch<'_>, record: &UserRecord) -> String {
-    let generation = batch
-        .shard_key
-        .rsplit_once('#')
-        .and_then(|it| it.1.parse::<u64>().ok());
-    if generation.is_some_and(|it| it < FORMER_GENERATIONS) {
-        let first = format!("{}-{}", batch.shard, record.sequence_number);
-        return match (record.kept_before, record.piece) {
-            (0, 0) => first,
-            (part, 0) => format!("{first}-{part}"),
-            (part, piece) => format!("{first}-{part}.{piece}"),
-        };
+/// One text for all spellings of a number, such as `2`, `2.0` and `0.2e1`, up to 38 digits.
+fn number_key(text: &str) -> Cow<'_, str> {
+    let number = Number::parse(text);
+    let shortest =
+        (0..=38_u8).find_map(|scale| Some((number?.scaled(scale.into())?, usize::from(scale))));
+    match shortest {
+        None => text.into(),
+        Some((whole, 0)) => whole.to_string().into(),
+        Some((scaled, scale)) => {
+            let digits = format!("{:01$}", scaled.unsigned_abs(), scale + 1);
+            let (whole, fraction) = digits.split_at(digits.len() - scale);
+            format!("{}{whole}.{fraction}", if scaled < 0 { "-" } else { "" }).into()
+        }
     }
+}
+
+fn record_id(batch: &Batch<'_>, record: &UserRecord) -> String {
     let stream = batch
         .source
         .stream_arn
@@ -266,19 +321,27 @@ fn record_id(batch: &Batch<'_>, record: &UserRecord) -> String {
     format!("{}:{stream}:{shard}:{}", batch.source.pipe, record.id())
 }
 
-fn body(batch: &Batch<'_>, operations: &[Operation]) -> Vec<u8> {
+fn body(
+    batch: &Batch<'_>,
+    operations: &[Operation],
+    former_ids: &HashMap<usize, String>,
+    version: Option<u64>,
+) -> Vec<u8> {
     let mut body = Vec::new();
-    for (record, operation) in batch.records.iter().zip(operations) {
+    // A request can have a key several times, so an equal version passes.
+    let version = version.map(|it| format!(r#","version":{it},"version_type":"external_gte""#));
+    for (offset, (record, operation)) in batch.records.iter().zip(operations).enumerate() {
         // Data streams accept only `create`, which also leaves a document from an earlier attempt as it is.
         body.extend_from_slice(match (&operation.key, &operation.document) {
             (None, _) => br#"{"create":{"_id":"#,
             (Some(_), Some(_)) => br#"{"index":{"_id":"#,
             (Some(_), None) => br#"{"delete":{"_id":"#,
         });
-        match &operation.key {
-            Some(key) => write_string(key, &mut body),
+        match operation.key.as_ref().or(former_ids.get(&offset)) {
+            Some(id) => write_string(id, &mut body),
             None => write_string(&record_id(batch, record), &mut body),
         }
+        body.extend_from_slice(version.as_deref().unwrap_or_default().as_bytes());
         if let Some(index) = &operation.index {
             body.extend_from_slice(br#","_index":"#);
             write_string(index, &mut body);
@@ -323,6 +386,18 @@ fn outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_is_one_key_in_all_spellings() {
+        for (texts, key) in [
+            (["2", "2.0", "0.2e1"], "2"),
+            (["0", "-0.0", "0e5"], "0"),
+            (["-0.05", "-0.050", "-5e-2"], "-0.05"),
+            (["12.5", "12.50", "1.25E1"], "12.5"),
+        ] {
+            assert_eq!(texts.map(number_key), [key; 3]);
+        }
+    }
 
     #[test]
     fn no_retry_overwrites_a_later_version_of_a_key() {

@@ -2,7 +2,8 @@
 //!
 //! One transaction writes the rows of a batch and the position of its shard, in the table `anabranch_positions`. The
 //! position that the transaction replaces must be the one that this worker knows. So two workers cannot write the same
-//! records, and a database that has lost transactions is noticed.
+//! records, and a database that has lost transactions is noticed. A database loses its last transactions first, so a shard
+//! whose row is there has all that came before. The first transaction of a shard has no such row, and checks all others.
 
 mod table;
 
@@ -24,7 +25,7 @@ use tokio_postgres::{Client, Error};
 use self::table::{Row, Statement, Table, TableColumn};
 use super::upsert::Upsert;
 use super::{Capabilities, Confirmation, DeliveryError, Rejection, Target, describe};
-use crate::batch::{Batch, Checkpoint, Prepared, UserRecord};
+use crate::batch::{Batch, Checkpoint, Prepared, UserRecord, is_replay_key};
 use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
 use crate::decode::RecordError;
 use crate::mapping::UnmappedFields;
@@ -57,6 +58,8 @@ const CREATE_POSITIONS: &str = "SELECT pg_advisory_xact_lock(hashtext('anabranch
     (pipe text NOT NULL, shard text NOT NULL, position text NOT NULL, PRIMARY KEY (pipe, shard))";
 const GET_POSITION: &str =
     "SELECT position FROM anabranch_positions WHERE pipe = $1 AND shard = $2";
+const GET_POSITIONS: &str =
+    "SELECT shard, position FROM anabranch_positions WHERE pipe = $1 AND shard = ANY($2)";
 const FIRST_POSITION: &str = "INSERT INTO anabranch_positions (pipe, shard, position) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING";
 const NEXT_POSITION: &str =
     "UPDATE anabranch_positions SET position = $3 WHERE pipe = $1 AND shard = $2 AND position = $4";
@@ -74,6 +77,14 @@ pub(crate) struct PostgresTarget {
     /// The last position that was written or read, by shard.
     positions: Mutex<HashMap<String, String>>,
     unmapped: UnmappedFields,
+}
+
+/// How a transaction with rows ends.
+#[derive(Clone, Copy)]
+enum Ending<'a> {
+    /// With this position of the shard.
+    Commit(&'a str),
+    Rollback,
 }
 
 impl PostgresTarget {
@@ -158,31 +169,37 @@ impl PostgresTarget {
         Ok(rows)
     }
 
+    /// After a rollback, it says what would have happened.
     async fn write(
         &self,
         client: &Client,
         batch: &Batch<'_>,
-        end: &str,
-    ) -> Result<(), DeliveryError> {
+        ending: Ending<'_>,
+    ) -> Result<String, DeliveryError> {
         let table = self.table_for(client, batch).await?;
         let rows = self.rows(&table, batch)?;
         let rows: Vec<&Row> = rows.iter().map(AsRef::as_ref).collect();
-        client
-            .batch_execute(BEGIN)
-            .await
-            .map_err(|it| postgres_failure(&it))?;
-        self.move_position(client, batch.shard_key, end).await?;
+        let begun = client.batch_execute(BEGIN).await;
+        begun.map_err(|it| postgres_failure(&it))?;
+        let last = match ending {
+            Ending::Commit(end) => {
+                self.move_position(client, batch.shard_key, end).await?;
+                "COMMIT"
+            }
+            Ending::Rollback => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
+        };
         execute(client, &table.statements(&rows)).await?;
         // If the response is lost, the next attempt finds another position than it expects. Deferred constraints fail here.
-        client
-            .batch_execute("COMMIT")
-            .await
-            .map_err(|it| row_failure(&it))?;
-        lock(&self.positions).insert(batch.shard_key.to_owned(), end.to_owned());
-        for row in rows {
+        let ended = client.batch_execute(last).await;
+        ended.map_err(|it| row_failure(&it))?;
+        for row in &rows {
             self.unmapped.count(&row.unmapped);
         }
-        Ok(())
+        let Ending::Commit(end) = ending else {
+            return Ok(table.describe(&rows));
+        };
+        lock(&self.positions).insert(batch.shard_key.to_owned(), end.to_owned());
+        Ok(String::new())
     }
 
     async fn move_position(
@@ -192,6 +209,10 @@ impl PostgresTarget {
         end: &str,
     ) -> Result<(), DeliveryError> {
         let before = lock(&self.positions).get(shard_key).cloned();
+        // Otherwise lost rows of a parent would be written again after those of its child.
+        if before.is_none() && self.is_behind(client).await? {
+            return Err(DeliveryError::Superseded);
+        }
         let mut parameters = vec![text(&self.pipe), text(&shard_key), text(&end)];
         parameters.extend(before.as_ref().map(text));
         let statement = if before.is_some() {
@@ -241,24 +262,29 @@ impl PostgresTarget {
         Ok(Some(checkpoint))
     }
 
-    /// Writes the rows, and takes that back.
-    async fn rehearse(&self, client: &Client, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        let table = self.table_for(client, batch).await?;
-        let rows = self.rows(&table, batch)?;
-        let rows: Vec<&Row> = rows.iter().map(AsRef::as_ref).collect();
-        client
-            .batch_execute(BEGIN)
-            .await
-            .map_err(|it| postgres_failure(&it))?;
-        execute(client, &table.statements(&rows)).await?;
-        let undone = client
-            .batch_execute("SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK")
-            .await;
-        undone.map_err(|it| row_failure(&it))?;
-        for row in &rows {
-            self.unmapped.count(&row.unmapped);
+    /// Whether the database lacks a position that it has had. Those of replays do not count: a restart repeats no replay.
+    async fn is_behind(&self, client: &Client) -> Result<bool, DeliveryError> {
+        // Before the query, so that the database has committed them all.
+        let mut known = lock(&self.positions).clone();
+        known.retain(|shard_key, _| !is_replay_key(shard_key));
+        if known.is_empty() {
+            return Ok(false);
         }
-        Ok(table.describe(&rows))
+        let shards: Vec<&str> = known.keys().map(String::as_str).collect();
+        let parameters = [text(&self.pipe), (&shards, Type::TEXT_ARRAY)];
+        let rows = match client.query_typed(GET_POSITIONS, &parameters).await {
+            Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(true),
+            rows => rows.map_err(|it| positions_failure(&it))?,
+        };
+        let parse = |position: &str| position.parse::<Checkpoint>().ok();
+        let kept = rows.iter().filter(|row| {
+            let [shard_key, position] =
+                [0, 1].map(|it| row.try_get::<_, &str>(it).unwrap_or_default());
+            known
+                .get(shard_key)
+                .is_some_and(|had| parse(position) >= parse(had))
+        });
+        Ok(kept.count() < known.len())
     }
 }
 
@@ -291,17 +317,23 @@ impl Target for PostgresTarget {
         let Some(end) = batch.end().map(String::from) else {
             return Ok(());
         };
-        let write = async |client: &mut Client| self.write(client, batch, &end).await;
-        self.pool.with(WRITE_TIMEOUT, write).await
+        let write =
+            async |client: &mut Client| self.write(client, batch, Ending::Commit(&end)).await;
+        self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        let rehearse = async |client: &mut Client| self.rehearse(client, batch).await;
-        self.pool.with(WRITE_TIMEOUT, rehearse).await
+        let write = async |client: &mut Client| self.write(client, batch, Ending::Rollback).await;
+        self.pool.with(WRITE_TIMEOUT, write).await
     }
 
     async fn checkpoint(&self, shard_key: &str) -> Result<Option<Checkpoint>, DeliveryError> {
         let read = async |client: &mut Client| self.read_position(client, shard_key).await;
+        self.pool.with(READ_TIMEOUT, read).await
+    }
+
+    async fn has_lost(&self) -> Result<bool, DeliveryError> {
+        let read = async |client: &mut Client| self.is_behind(client).await;
         self.pool.with(READ_TIMEOUT, read).await
     }
 

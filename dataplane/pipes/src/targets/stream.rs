@@ -129,8 +129,10 @@ impl StreamTarget {
 
     fn failure(&self, error: &CallError) -> DeliveryError {
         let message = error.to_string();
-        let CallError::Refused { status, kind, .. } = error else {
-            return connection_failure(message);
+        let (status, kind) = match error {
+            CallError::Refused { status, kind, .. } => (status, kind),
+            CallError::Connect { reason, .. } => return connection_failure(reason, message),
+            _ => return connection_failure(error, message),
         };
         match kind.as_str() {
             "ValidationException" | "InvalidArgumentException" => DeliveryError::rejected(message),

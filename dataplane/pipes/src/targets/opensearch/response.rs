@@ -28,11 +28,14 @@ struct BulkResponse {
 #[derive(Deserialize)]
 struct Item {
     status: u16,
+    #[serde(rename = "_index", default)]
+    index: String,
     #[serde(default)]
     error: Value,
 }
 
-/// One result for each of `count` documents, or the error of the whole request.
+/// One result for each of `count` documents, or the error of the whole request. [`DeliveryError::Superseded`] stands for an
+/// upsert whose key has a higher version.
 pub(super) fn results(
     response: &HttpResponse,
     count: usize,
@@ -67,6 +70,7 @@ impl Item {
             (_, 200..300, _)
             | ("create", 409, "version_conflict_engine_exception")
             | ("delete", 404, "" | "index_not_found_exception") => return Ok(()),
+            (_, 409, "version_conflict_engine_exception") => return Err(DeliveryError::Superseded),
             _ => {}
         }
         let reasons = [&self.error["reason"], &self.error["caused_by"]["reason"]];
@@ -77,7 +81,7 @@ impl Item {
             !kind.contains("pars") && INDEX_ERRORS.iter().any(|it| message.contains(it));
         Err(match (self.status, kind) {
             (_, "index_closed_exception" | "cluster_block_exception") => {
-                DeliveryError::Target(message)
+                DeliveryError::Target(format!("{message} (index {})", self.index))
             }
             (400, _) if !is_about_index => DeliveryError::rejected(message),
             // An ingest pipeline has rejected the document.
@@ -124,7 +128,7 @@ mod tests {
                 409,
                 "version_conflict_engine_exception",
                 "",
-                "target",
+                "conflict",
             ),
             ("delete", 404, "index_not_found_exception", "", "confirmed"),
             (
@@ -168,10 +172,18 @@ mod tests {
             ("create", 429, "rejected_execution_exception", "", "target"),
         ] {
             let error = json!({ "type": kind, "reason": reason });
-            let class = match (Item { status, error }).result(action) {
+            let index = "logs".to_owned();
+            let class = match (Item {
+                status,
+                index,
+                error,
+            })
+            .result(action)
+            {
                 Ok(()) => "confirmed",
                 Err(DeliveryError::Record(_)) => "record",
                 Err(DeliveryError::Configuration(_)) => "configuration",
+                Err(DeliveryError::Superseded) => "conflict",
                 Err(_) => "target",
             };
             assert_eq!(class, expected, "{action} {status} {kind}");

@@ -149,10 +149,9 @@ impl Table {
                 self.is_alike(first, row) && (row.change != Change::Upsert || keys.insert(&row.key))
             });
             let (run, rest) = rows.split_at(run.count());
-            let objects: Vec<&[u8]> = run.iter().map(|row| row.json.as_slice()).collect();
             statements.push(Statement {
                 sql: self.sql(first.change, run),
-                rows: format!("[{}]", String::from_utf8_lossy(&objects.join(&b','))),
+                rows: json_list(run),
             });
             rows = rest;
         }
@@ -233,6 +232,17 @@ impl Table {
             }
         }
     }
+}
+
+fn json_list(rows: &[&Row]) -> String {
+    let bytes: usize = rows.iter().map(|row| row.json.len() + 1).sum();
+    let mut list = Vec::with_capacity(bytes + 1);
+    for row in rows {
+        list.push(if list.is_empty() { b'[' } else { b',' });
+        list.extend_from_slice(&row.json);
+    }
+    list.push(b']');
+    String::from_utf8(list).expect("the mapping writes UTF-8")
 }
 
 impl Row {

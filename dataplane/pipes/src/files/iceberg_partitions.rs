@@ -1,0 +1,109 @@
+//! The partitions of records in an Iceberg table. It corrects and guards the transforms of the library.
+//!
+//! Source: <https://iceberg.apache.org/spec/#partition-transforms>
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use arrow_array::RecordBatch;
+use iceberg::arrow::{PartitionValueCalculator, arrow_struct_to_literal};
+use iceberg::spec::{
+    Literal, PartitionSpec, PrimitiveLiteral, PrimitiveType, Struct, TableMetadata, Transform, Type,
+};
+use iceberg::{Error, ErrorKind, Result};
+
+use crate::targets::{DeliveryError, Rejection};
+
+pub(super) struct Partitions {
+    calculator: PartitionValueCalculator,
+    /// The hours for each field that is the day of a timestamp, with its index. The library puts the last second of a day
+    /// before 1970 into the next day.
+    hours: Vec<(usize, PartitionValueCalculator)>,
+}
+
+impl Partitions {
+    pub(super) fn new(metadata: &TableMetadata) -> Result<Self> {
+        let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
+        let mut hours = Vec::new();
+        for (index, field) in spec.fields().iter().enumerate() {
+            let source = schema.field_by_id(field.source_id);
+            let is_date =
+                source.is_some_and(|it| *it.field_type == Type::Primitive(PrimitiveType::Date));
+            let name = schema.name_by_field_id(field.source_id);
+            if let (Transform::Day, false, Some(name)) = (field.transform, is_date, name) {
+                let by_hour = PartitionSpec::builder(Arc::clone(schema));
+                let by_hour =
+                    by_hour.add_partition_field(name, "anabranch_hour", Transform::Hour)?;
+                hours.push((
+                    index,
+                    PartitionValueCalculator::try_new(&by_hour.build()?, schema)?,
+                ));
+            }
+        }
+        Ok(Self {
+            calculator: PartitionValueCalculator::try_new(spec, schema)?,
+            hours,
+        })
+    }
+
+    /// The values of each row. `offset` is that of the first row in its batch, for a rejection.
+    pub(super) fn of(&self, rows: &RecordBatch, offset: usize) -> Result<Vec<Struct>> {
+        // `truncate` panics for a number next to the least one of its type.
+        let guarded = |rows: &RecordBatch| catch_unwind(AssertUnwindSafe(|| self.calculate(rows)));
+        guarded(rows).unwrap_or_else(|_| {
+            let reason = "a value is too small for the partition transform of its column";
+            let failing = (0..rows.num_rows()).filter(|row| guarded(&rows.slice(*row, 1)).is_err());
+            let found = failing
+                .map(|row| (offset + row, reason.to_owned()))
+                .collect();
+            let rejection = DeliveryError::Record(Rejection::Found(found));
+            Err(Error::new(ErrorKind::DataInvalid, reason).with_source(rejection))
+        })
+    }
+
+    fn calculate(&self, rows: &RecordBatch) -> Result<Vec<Struct>> {
+        let mut partitions = values(&self.calculator, rows)?;
+        for (index, calculator) in &self.hours {
+            for (partition, hour) in partitions.iter_mut().zip(values(calculator, rows)?) {
+                if let Some(Literal::Primitive(PrimitiveLiteral::Int(hour @ ..0))) = &hour[0] {
+                    let mut fields = partition.fields().to_vec();
+                    fields[*index] = Some(Literal::date(hour.div_euclid(24)));
+                    *partition = fields.into_iter().collect();
+                }
+            }
+        }
+        Ok(partitions)
+    }
+}
+
+fn values(calculator: &PartitionValueCalculator, rows: &RecordBatch) -> Result<Vec<Struct>> {
+    let values =
+        arrow_struct_to_literal(&calculator.calculate(rows)?, calculator.partition_type())?;
+    let values = values.into_iter().map(|it| match it {
+        Some(Literal::Struct(values)) => Ok(values),
+        _ => Err(Error::new(ErrorKind::Unexpected, "a row has no partition")),
+    });
+    values.collect()
+}
+
+/// Whether the library can name the folder of a partition. It panics for some times before 1970.
+pub(super) fn has_name(partition: &Struct) -> bool {
+    let is_early = |it: &Literal| matches!(it, Literal::Primitive(PrimitiveLiteral::Long(..0)));
+    !partition.iter().flatten().any(is_early)
+}
+
+/// The library cannot write a UUID into a manifest.
+pub(super) fn check_spec(metadata: &TableMetadata) -> std::result::Result<(), DeliveryError> {
+    let types = metadata.default_partition_type().fields().iter();
+    let mut fields = metadata.default_partition_spec().fields().iter().zip(types);
+    let uuid = fields.find(|(field, it)| {
+        field.transform == Transform::Identity
+            && *it.field_type == Type::Primitive(PrimitiveType::Uuid)
+    });
+    uuid.map_or(Ok(()), |(field, _)| {
+        Err(DeliveryError::Configuration(format!(
+            "the partition field {} is a UUID, which pipes cannot write: partition by a bucket of it",
+            field.name
+        )))
+    })
+}

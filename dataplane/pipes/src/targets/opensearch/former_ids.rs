@@ -1,0 +1,206 @@
+//! The change from the document IDs of release 743f1a3, which lack the pipe and the stream, to IDs that cannot collide.
+//!
+//! That release may have sent any record that arrived before the upgrade. So the pipe stores a time after the upgrade, once.
+//! Later records get new IDs. For an earlier record:
+//!
+//! * If no other such pipe writes to OpenSearch, it keeps its former ID, which is then unique.
+//! * Otherwise the pipe reads the document with that ID. Unless that is the record, the record gets a new ID.
+
+use std::collections::HashMap;
+use std::time::SystemTime;
+
+use anabranch_client::timestamp;
+use anabranch_wire::pipe_state::{HEALTH, LEASES, PipeEntries};
+use anabranch_wire::versioned_json::decode;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::OnceCell;
+
+use super::TIMEOUT;
+use crate::batch::{Batch, UserRecord};
+use crate::connection::HttpEndpoint;
+use crate::former::{is_former_lease, state_failure};
+use crate::state::PipeState;
+use crate::targets::DeliveryError;
+
+/// `documents/PIPE`: a [`Switch`]. It outlasts `anabranch pipe move`.
+pub(crate) const DOCUMENTS: &str = "documents/";
+
+/// How long a worker of that release may go on after it has lost its lease, and how far clocks may differ, in milliseconds.
+const MARGIN: i64 = 60_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Switch {
+    /// Milliseconds since 1970. No record that arrives from then on has a former ID.
+    at: i64,
+    /// Whether another pipe of that release writes to OpenSearch.
+    may_collide: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct FormerIds {
+    state: PipeState,
+    multi_get: HttpEndpoint,
+    search: HttpEndpoint,
+    switch: OnceCell<Switch>,
+}
+
+#[derive(Deserialize)]
+struct Documents {
+    #[serde(alias = "hits")]
+    docs: Vec<Document>,
+}
+
+#[derive(Deserialize)]
+struct Search {
+    hits: Documents,
+}
+
+#[derive(Deserialize)]
+struct Document {
+    #[serde(rename = "_id")]
+    id: String,
+    #[serde(rename = "_source", default)]
+    source: Value,
+    #[serde(default)]
+    error: Value,
+}
+
+impl FormerIds {
+    /// `bulk` is the Bulk API of one index.
+    pub(super) fn new(state: PipeState, bulk: &HttpEndpoint) -> Self {
+        Self {
+            state,
+            multi_get: bulk.sibling("_mget"),
+            search: bulk.sibling("_search?allow_partial_search_results=false"),
+            switch: OnceCell::new(),
+        }
+    }
+
+    /// The former IDs of the records that need one, by offset. `documents` has an entry for each record.
+    pub(super) async fn of(
+        &self,
+        batch: &Batch<'_>,
+        documents: &[&[u8]],
+    ) -> Result<HashMap<usize, String>, DeliveryError> {
+        let switch = self.switch.get_or_try_init(|| self.load(batch)).await?;
+        let records = batch.records.iter().enumerate();
+        // A dead letter has no document yet, and its former ID can be that of the next member of its aggregate.
+        let earlier =
+            records.filter(|(_, it)| it.arrival_millis() < switch.at && !batch.is_replay());
+        let mut ids: HashMap<_, _> = earlier.map(|(offset, it)| (offset, id(it))).collect();
+        if switch.may_collide && !ids.is_empty() {
+            let stored = self.read(&ids.values().collect::<Vec<_>>()).await?;
+            ids.retain(|offset, id| {
+                stored
+                    .get(id)
+                    .is_some_and(|it| is_same(it, documents[*offset]))
+            });
+        }
+        Ok(ids)
+    }
+
+    /// Of several workers, the first one decides.
+    async fn load(&self, batch: &Batch<'_>) -> Result<Switch, DeliveryError> {
+        let (state, pipe) = (&self.state, &batch.source.pipe);
+        let key = format!("{DOCUMENTS}{pipe}");
+        let listed = state
+            .store
+            .list(vec![key.clone(), LEASES.into(), HEALTH.into()]);
+        let entries = listed.await.map_err(|it| state_failure(&it))?;
+        let mut stored = entries.get(&key).cloned();
+        if stored.is_none() {
+            let arrivals = batch.records.iter().map(UserRecord::arrival_millis);
+            let switch = Switch {
+                at: arrivals.fold(timestamp(SystemTime::now()).as_millis(), i64::max) + MARGIN,
+                may_collide: has_other_pipe(&entries, pipe),
+            };
+            let written = state.replace(key.clone(), Value::Null, json!(switch)).await;
+            written.map_err(|it| state_failure(&it))?;
+            stored = state.entry(&key).await.map_err(|it| state_failure(&it))?;
+        }
+        let switch = decode(&key, &stored.ok_or(DeliveryError::Superseded)?);
+        switch.map_err(|error| DeliveryError::Configuration(error.to_string()))
+    }
+
+    /// The documents by ID. None if the pipe may not read them: a duplicate is better than a loss.
+    async fn read(&self, ids: &[&String]) -> Result<HashMap<String, Value>, DeliveryError> {
+        let found = ask::<Documents>(&self.multi_get, json!({ "ids": ids })).await?;
+        let is_answered = |found: &Documents| found.docs.iter().all(|it| it.error.is_null());
+        let mut found = found.filter(is_answered);
+        if found.is_none() {
+            // Only a search reads a data stream, or an alias of several indexes. It sees documents after a refresh.
+            let query = json!({ "size": ids.len(), "query": { "ids": { "values": ids } } });
+            found = ask::<Search>(&self.search, query).await?.map(|it| it.hits);
+        }
+        let documents = found.into_iter().flat_map(|it| it.docs);
+        Ok(documents.map(|it| (it.id, it.source)).collect())
+    }
+}
+
+/// `None` if the index is missing, or the request is denied.
+async fn ask<T: serde::de::DeserializeOwned>(
+    endpoint: &HttpEndpoint,
+    body: Value,
+) -> Result<Option<T>, DeliveryError> {
+    let json = HeaderValue::from_static("application/json");
+    let headers = HeaderMap::from_iter([(CONTENT_TYPE, json)]);
+    let response = endpoint
+        .post(headers, body.to_string().into(), TIMEOUT)
+        .await?;
+    if matches!(response.status.as_u16(), 403 | 404) {
+        return Ok(None);
+    }
+    let read = serde_json::from_slice(&response.body).ok();
+    let read = read
+        .filter(|_| response.status.is_success())
+        .ok_or_else(|| {
+            let summary = response.summary();
+            DeliveryError::Target(format!(
+                "cannot read the documents of release 743f1a3: {summary}"
+            ))
+        });
+    read.map(Some)
+}
+
+fn id(record: &UserRecord) -> String {
+    let first = format!("{}-{}", record.shard, record.sequence_number);
+    match (record.kept_before, record.piece) {
+        (0, 0) => first,
+        (part, 0) => format!("{first}-{part}"),
+        (part, piece) => format!("{first}-{part}.{piece}"),
+    }
+}
+
+fn has_other_pipe(entries: &PipeEntries, pipe: &str) -> bool {
+    entries.iter().any(|(key, health)| {
+        let other = key.strip_prefix(HEALTH).filter(|it| *it != pipe);
+        let lease = other.and_then(|it| entries.get(&format!("{LEASES}{it}")));
+        health["target"] == "opensearch" && lease.is_some_and(is_former_lease)
+    })
+}
+
+/// That release parsed and printed each document, which can change the last digit of a number.
+fn is_same(stored: &Value, document: &[u8]) -> bool {
+    serde_json::from_slice::<Value>(document).is_ok_and(|own| {
+        own == *stored
+            || serde_json::from_str::<Value>(&own.to_string()).is_ok_and(|it| it == *stored)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_entry_has_golden_bytes_and_a_version() {
+        let golden = r#"{"at":1766000000000,"mayCollide":true}"#;
+        let mut stored: Value = serde_json::from_str(golden).expect("JSON");
+        let read: Switch = decode("entry", &stored).expect("version 1");
+        assert_eq!(json!(read).to_string(), golden);
+        stored["version"] = json!(2);
+        assert!(decode::<Switch>("entry", &stored).is_err());
+    }
+}

@@ -1,0 +1,160 @@
+"""The files that an earlier worker was writing: no record in them is lost, written again or dead-lettered."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import json
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pipes.deliveries import Delivery
+from pipes.programs import Store, wait_until_stable
+from pipes.redshift import Redshift
+from pipes.stand_ins import Request, StandIn
+from pipes.test_formats import LEASE, SHARD
+from pipes.test_formats import store as write_state
+
+import boto3
+import pytest
+
+from harness.kinesis import eventually, read_all, wait_active
+
+NAME = "20260131T120000Z-0000abcd"
+LINES = {"compression": "None", "partitionBy": ["kind"]}
+
+
+@pytest.fixture
+def store() -> Iterator[Store]:
+    with Store() as running:
+        yield running
+
+
+@pytest.fixture
+def delivery(kinesis, make_stream, start_pipe) -> Delivery:
+    return Delivery(kinesis, make_stream, start_pipe)
+
+
+def plan_up_to_now(server, delivery: Delivery, name: str = NAME, **members) -> None:
+    """Without `paths`, it is a plan of release 743f1a3."""
+    end = read_all(delivery.kinesis, delivery.stream, SHARD, at_least=1)[-1]["SequenceNumber"]
+    plan = {"name": name, "ends": {SHARD: end}, **members}
+    write_state(server, {f"lease/{delivery.stream}": LEASE, f"file/{delivery.stream}": plan})
+
+
+def name_of_now() -> str:
+    return f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}-0000abcd"
+
+
+def write_file(store: Store, delivery: Delivery, *ids: int) -> None:
+    keys = {"aws_access_key_id": "access", "aws_secret_access_key": "secret"}
+    client = boto3.client("s3", endpoint_url=f"http://127.0.0.1:{store.port}", region_name="us-east-1", **keys)
+    lines = "".join(json.dumps({"id": it, "kind": "a"}) + "\n" for it in ids)
+    client.put_object(Bucket="records", Key=f"{delivery.name}/kind=a/{delivery.stream}-{NAME}.json", Body=lines)
+
+
+def ids(store: Store) -> list[int]:
+    files = (store.folder / "records").rglob("*.json")
+    return sorted(json.loads(line)["id"] for it in files for line in it.read_text().splitlines())
+
+
+def write_only(store: Store, *dropped_headers: str) -> StandIn:
+    """The store for a user with `s3:PutObject` alone. Its signatures stay valid, unless a header is dropped."""
+
+    def answer(request: Request):
+        if request.method != "PUT":
+            return 403, {}, ""
+        if any(it in request.headers for it in dropped_headers):
+            path = store.folder / request.path.lstrip("/").replace("%3D", "=")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(request.body)
+            return 200, {"etag": '"1"'}, ""
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", store.port, timeout=30)) as connection:
+            connection.request("PUT", request.path, request.body, dict(request.headers))
+            response = connection.getresponse()
+            return response.status, {"etag": response.headers.get("etag", "")}, response.read()
+
+    return StandIn(answer)
+
+
+@pytest.mark.parametrize("members", [{"paths": 2, "records": 3}, {}], ids=["current", "743f1a3"])
+def test_a_write_only_bucket_keeps_a_file_with_expired_records(server, store, delivery, members):
+    """The file has the record 1, which the stream no longer has. The file of the other folder is missing."""
+    delivery.put([{"id": 2, "kind": "a"}, {"id": 3, "kind": "b"}])
+    plan_up_to_now(server, delivery, **members)
+    write_file(store, delivery, 1, 2)
+    delivery.put([{"id": 4, "kind": "a"}])
+    with contextlib.closing(write_only(store)) as bucket:
+        delivery.start_files(store, LINES | {"endpoint": bucket.url})
+        eventually(lambda: 4 in ids(store), what="the record after the plan")
+    assert ids(store) == [1, 2, 3, 4]
+
+
+def test_a_write_only_store_that_ignores_conditions_stops_the_pipe_before_a_loss(server, store, delivery):
+    delivery.put([{"id": 2, "kind": "a"}])
+    plan_up_to_now(server, delivery, paths=2, records=2)
+    write_file(store, delivery, 1, 2)
+    with contextlib.closing(write_only(store, "if-none-match")) as bucket:
+        delivery.start_files(store, LINES | {"endpoint": bucket.url}).wait_for("allow s3:GetObject", seconds=20)
+    assert ids(store) == [1, 2]
+
+
+def test_a_record_in_a_written_file_is_not_rejected_by_newer_rules(server, store, delivery):
+    """Release 743f1a3 has cut 19.99 to 19. The record of the other folder is in no file, so it is rejected."""
+    delivery.put([{"id": 19.99, "kind": "a"}, {"id": 1.5, "kind": "b"}])
+    plan_up_to_now(server, delivery)
+    path = store.folder / "records" / delivery.name / "kind=a" / f"{delivery.stream}-{NAME}.parquet"
+    path.parent.mkdir(parents=True)
+    path.write_bytes(b"written")
+    delivery.put([{"id": 3, "kind": "c"}])
+    delivery.start_files(store, {"format": "Parquet", "columns": {"id": "bigint"}, "partitionBy": ["kind"]})
+    eventually(lambda: len(delivery.files()) == 2, what="the file after the plan")
+    assert [json.loads(data)["id"] for data, _ in delivery.rejected()] == [1.5]
+    assert path.read_bytes() == b"written"
+
+
+def test_a_record_in_a_loaded_file_is_not_rejected_by_newer_rules(server, store, delivery, postgres):
+    delivery.put([{"id": 19.99}])
+    plan_up_to_now(server, delivery)
+    postgres.query(f"CREATE TABLE {delivery.name} (id int); INSERT INTO {delivery.name} VALUES (20)")
+    postgres.query("CREATE TABLE IF NOT EXISTS anabranch_files (pipe varchar(64) NOT NULL, file varchar(1024) NOT NULL)")
+    postgres.query(
+        f"INSERT INTO anabranch_files VALUES ('{delivery.stream}', '{delivery.name}/{delivery.stream}-{NAME}.json.gz')"
+    )
+    delivery.put([{"id": 3}])
+    url = f"postgresql://postgres@127.0.0.1:{Redshift(postgres.port, store.folder).port}/postgres"
+    role = "arn:aws:iam::1:role/load"
+    delivery.start({"redshift": {"url": url, "table": delivery.name, "iamRole": role, "staging": delivery.location(store)}})
+    eventually(lambda: postgres.query(f"SELECT id FROM {delivery.name} ORDER BY id") == [(3,), (20,)], what="the next row")
+    assert delivery.rejected() == []
+
+
+def test_a_merged_shard_that_release_743f1a3_began_early_stays_in_its_plan(server, kinesis, store, delivery):
+    """That release knew only one parent of the merged shard, because the other is younger than its list of shards."""
+    stream, shard = delivery.stream, lambda number: f"shardId-{number:012}"
+
+    def split(number: int, at: int) -> None:
+        kinesis.split_shard(StreamName=stream, ShardToSplit=shard(number), NewStartingHashKey=str(at))
+        wait_active(kinesis, stream)
+
+    split(0, 2**127)
+    split(2, 2**127 + 2**126)
+    kinesis.merge_shards(StreamName=stream, ShardToMerge=shard(1), AdjacentShardToMerge=shard(3))
+    wait_active(kinesis, stream)
+    put = lambda it: kinesis.put_record(  # noqa: E731
+        StreamName=stream, PartitionKey="k", ExplicitHashKey="0", Data=json.dumps({"id": it, "kind": "a"})
+    )
+    planned = put(1)
+    assert planned["ShardId"] == shard(5)
+    summary = kinesis.describe_stream_summary(StreamName=stream)["StreamDescriptionSummary"]
+    prefix = f"{summary['StreamARN'].split(':')[4]}:{stream}:{int(summary['StreamCreationTimestamp'].timestamp())}"
+    entries = {f"lease/{stream}": LEASE, f"file/{stream}": {"name": NAME, "ends": {shard(5): planned["SequenceNumber"]}}}
+    for number, checkpoint in {0: "SHARD_END", 1: "SHARD_END", 2: "TRIM_HORIZON"}.items():
+        key = f"{prefix}:{shard(number)}"
+        position = {"application": stream, "key": key, "owner": "w", "checkpoint": checkpoint, "renewal": checkpoint}
+        entries[f"position/{stream}/{key}"] = position
+    write_state(server, entries)
+    write_file(store, delivery, 1)
+    put(2)
+    delivery.start_files(store, LINES)
+    eventually(lambda: 2 in ids(store), what="the record after the plan")
+    assert wait_until_stable(lambda: ids(store), seconds=0.5) == [1, 2]

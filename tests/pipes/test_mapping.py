@@ -6,6 +6,7 @@ import gzip
 import json
 from pipes.deliveries import SHARD, Delivery
 from pipes.test_conformance import parquet_rows, store  # noqa: F401
+from pipes.test_control import anabranch
 from pipes.test_formats import listed
 from pipes.test_formats import store as store_state
 
@@ -58,7 +59,8 @@ def test_columns_take_paths_and_metadata_and_other_fields_are_shown(delivery, st
     [record] = read_all(kinesis, delivery.stream, SHARD)
     assert (row["userid"], row["country"], str(row["price"]), row["tags"]) == ("u", "de", "0.30", [("a", 1)])
     assert (row["key"], row["number"], row["arrived"]) == ("key", record["SequenceNumber"], record["ApproximateArrivalTimestamp"])
-    eventually(lambda: "1 value had no column: referrer" in json.dumps(listed(server, delivery.stream)), what="the field")
+    eventually(lambda: "1 value had no column: referrer" in anabranch(server, "status", delivery.stream), what="the field")
+    assert listed(server, delivery.stream)["LastError"] is None
 
 
 def test_a_reader_finds_the_values_of_partitions(delivery, store):
@@ -83,19 +85,32 @@ def test_no_record_stops_inferred_files_and_types_outlast_a_restart(delivery, st
     process = delivery.start_files(store, {"format": "Parquet"})
     delivery.wait(lambda: parquet_rows(delivery), 7)
     process.stop()
-    delivery.put(['{"id":8,"price":10,"late":1}', '{"id":9,"count":1.5}'])
+    delivery.put(['{"id":8,"price":10,"late":1}', '{"id":9,"count":"2"}'])
     process = delivery.start_files(store, {"format": "Parquet"})
     rows = {row["id"]: row for row in delivery.wait(lambda: parquet_rows(delivery), 9)}
     assert [rows[n]["page"] for n in (1, 3, 4)] == ["a", '{"a":1}', "[1]"]
     assert (rows[2]["empty"], rows[5]["items"], rows[8]["late"]) == ("{}", [None, {"a": 1}], 1)
     types = f"SELECT DISTINCT type FROM parquet_schema({[str(it) for it in delivery.files()]}) WHERE name = 'price'"
     assert duckdb.sql(types).fetchall() == [("DOUBLE",)]
-    assert [data for data, _ in delivery.rejected()] == [*broken, b'{"id":9,"count":1.5}']
-    assert "set its type in columns" in delivery.rejected()[-1][1]
+    assert ([data for data, _ in delivery.rejected()], rows[9]["count"]) == (broken, 2)
     process.stop()
     delivery.put(['{"id":10,"count":1.5}'])
     delivery.start_files(store, {"format": "Parquet", "columns": {"count": "double"}, "inferColumns": True})
     assert {row["id"]: row["count"] for row in delivery.wait(lambda: parquet_rows(delivery), 10)}[10] == 1.5
+
+
+def test_an_inferred_column_widens_from_the_next_file_on_and_says_so(delivery, store, server):
+    for total, price in enumerate(["10", "10.49", "11", "12345678901234567.89"], start=1):
+        delivery.put([f'{{"id":{total},"price":{price}}}'])
+        process = delivery.start_files(store, {"format": "Parquet"}, retry={}, onFailure=None)
+        delivery.wait(lambda: parquet_rows(delivery), total)
+        if price == "10.49":
+            eventually(lambda: "from bigint to double" in json.dumps(listed(server, delivery.stream)), what="the change")
+            together = f"SELECT price FROM read_parquet('{delivery.folder}/**/*.parquet', union_by_name = true) ORDER BY id"
+            assert duckdb.sql(together).fetchall() == [(10,), (10.49,)]
+        process.stop()
+    prices = [duckdb.sql(f"SELECT price FROM '{file}'").fetchone()[0] for file in delivery.files()]
+    assert [repr(it) for it in prices] == ["10", "10.49", "11.0", "'12345678901234567.89'"]
 
 
 def test_a_pending_file_of_743f1a3_is_not_written_again_under_a_new_path(delivery, store, kinesis, server):

@@ -16,6 +16,7 @@ from pipes.test_formats import call, listed
 from pipes.test_http import endpoint  # noqa: F401
 from types import SimpleNamespace
 
+import psycopg
 import pytest
 
 from harness.kinesis import eventually
@@ -86,10 +87,26 @@ def test_a_database_that_never_answers_holds_up_no_other_pipe(kinesis, server, m
     with socket.create_server(("127.0.0.1", 0)) as silent:
         database = {"postgresql": {"url": f"postgresql://app@127.0.0.1:{silent.getsockname()[1]}/app", "table": "t"}}
         pipe = start_pipe(manifests({hanging: {"to": database}, other: {"to": {"http": {"url": endpoint.url}}}}))
-        eventually(lambda: listed(server, hanging)["State"] not in ("", "running"), seconds=20, what="the wait in the status")
+        states = set()
+        is_waiting = lambda: states.add(state := listed(server, hanging)["State"]) or "has not started yet" in state  # noqa: E731
+        eventually(is_waiting, seconds=20, what="the wait in the status")
+        assert "starting" in states and "running" not in states
         for name in (hanging, other):
             anabranch(server, "pipe", "pause", name)
             pipe.wait_for(f"{name}: paused", seconds=10)
+
+
+@pytest.mark.nightly
+def test_a_pipe_into_a_locked_table_does_not_say_that_it_runs(kinesis, server, make_stream, start_pipe, postgres):
+    stream = make_stream()
+    postgres.query("CREATE TABLE locked (id int)")
+    start_pipe(manifests({stream: {"to": to_table(postgres, "locked")}})).wait_for("running")
+    with psycopg.connect(postgres.url) as migration:
+        migration.execute("LOCK TABLE locked")
+        put(kinesis, stream, {"id": 1})
+        eventually(lambda: "waiting for the target" in listed(server, stream)["State"], seconds=30, what="the wait")
+    eventually(lambda: listed(server, stream)["State"] == "running", what="the end of the wait")
+    assert ids(postgres, "locked") == [1]
 
 
 class Relay:

@@ -1,5 +1,6 @@
-//! Decides which worker runs which pipe. Pure: all workers of a group come to the same result.
+//! Decides which worker has the lease of which pipe. Pure: all workers of a group come to the same result.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub(crate) struct Workers {
     /// Those with the same pipes as this one, which is among them.
     pub group: BTreeSet<String>,
     pub all: BTreeSet<String>,
+    /// Whether one in the group reports no feature level, as release 743f1a3.
+    pub has_old: bool,
 }
 
 impl Liveness {
@@ -38,13 +41,16 @@ impl Liveness {
         self.0 = seen.collect();
     }
 
-    pub(crate) fn workers(&self, group: &str) -> Workers {
+    /// `levels` has the keys of the workers that report a feature level.
+    pub(crate) fn workers(&self, group: &str, levels: &BTreeSet<String>) -> Workers {
         let mut workers = Workers::default();
         let live = self.0.iter().filter(|(_, (_, it))| *it < LOST_AFTER);
-        for (its_group, id) in live.filter_map(|(key, _)| key.split_once('/')) {
+        for (key, (its_group, id)) in live.filter_map(|(key, _)| Some((key, key.split_once('/')?)))
+        {
             workers.all.insert(id.to_owned());
             if its_group == group {
                 workers.group.insert(id.to_owned());
+                workers.has_old |= !levels.contains(key);
             }
         }
         workers
@@ -120,13 +126,22 @@ pub(crate) fn next_lease(me: &str, from: &str, before: Option<&PipeLease>, now: 
 
 /// Rendezvous hashing: if a worker comes or goes, only its own pipes move.
 fn preferred<'a>(pipe: &str, workers: &'a BTreeSet<String>) -> Option<&'a str> {
-    let weighted = workers.iter().map(|worker| {
-        // The checksum alone is linear, so that similar names would have similar weights.
-        let sum = crc32fast::hash(format!("{pipe}/{worker}").as_bytes());
-        let mixed = u64::from(sum).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        (mixed ^ (mixed >> 32), worker)
-    });
-    weighted.max().map(|(_, worker)| worker.as_str())
+    let workers = workers.iter().map(String::as_str);
+    workers.max_by_key(|worker| (weight(pipe, worker), *worker))
+}
+
+/// The workers in the order in which a pipe prefers them.
+pub(crate) fn ranked<'a>(pipe: &str, workers: &'a BTreeSet<String>) -> Vec<&'a str> {
+    let mut ranked: Vec<_> = workers.iter().map(String::as_str).collect();
+    ranked.sort_by_cached_key(|worker| Reverse((weight(pipe, worker), *worker)));
+    ranked
+}
+
+fn weight(pipe: &str, worker: &str) -> u64 {
+    // The checksum alone is linear, so that similar names would have similar weights.
+    let sum = crc32fast::hash(format!("{pipe}/{worker}").as_bytes());
+    let mixed = u64::from(sum).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    mixed ^ (mixed >> 32)
 }
 
 #[cfg(test)]
@@ -152,6 +167,7 @@ mod tests {
                 let workers = Workers {
                     group: workers.clone(),
                     all: workers.clone(),
+                    has_old: false,
                 };
                 let changes = assign(me, &pipes, leases, &workers);
                 let released = changes.release.iter().map(|pipe| (pipe, None));
@@ -206,7 +222,8 @@ mod tests {
                 ("p,q/new".to_owned(), beat.into()),
             ];
             liveness.observe(&beats.into(), Duration::from_secs(seconds));
-            let changes = assign("new", &["p"].into(), &leases, &liveness.workers("p,q"));
+            let workers = liveness.workers("p,q", &BTreeSet::new());
+            let changes = assign("new", &["p"].into(), &leases, &workers);
             (changes.take.len(), liveness.forgotten().count())
         };
         assert_eq!(look(0, 3), (0, 0));

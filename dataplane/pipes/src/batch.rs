@@ -41,7 +41,8 @@ pub(crate) struct UserRecord {
     pub part: u32,
     /// Counts the documents that a transformation made of this part, from 0.
     pub piece: u32,
-    /// The parts of this record before this one that passed the filter. Release 743f1a3 numbered documents so.
+    /// The parts of this record before this one that neither the filter nor a transformation dropped. Release 743f1a3
+    /// numbered documents so.
     pub kept_before: u32,
     /// Whether no more user records of this record follow.
     pub is_last: bool,
@@ -101,6 +102,11 @@ impl UserRecord {
             sequence_number: self.sequence_number.clone(),
             within: (!self.is_last).then_some((self.part, self.piece)),
         }
+    }
+
+    /// Whether `next` is a later user record of the same record.
+    pub(crate) fn is_followed_by(&self, next: &Self) -> bool {
+        !self.is_last && self.sequence_number == next.sequence_number && self.shard == next.shard
     }
 
     /// Milliseconds since 1970.
@@ -219,6 +225,11 @@ pub(crate) struct Batch<'a> {
     pub origin: Origin,
 }
 
+/// Whether a [`Batch::shard_key`] is that of a replay. No name of a stream or a shard has a slash.
+pub(crate) fn is_replay_key(shard_key: &str) -> bool {
+    shard_key.contains('/')
+}
+
 /// Who planned the files of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -226,7 +237,9 @@ pub(crate) enum Origin {
     New,
     /// An earlier worker, which may have written some of them. Those must stay: their records may have expired since.
     Resumed,
-    /// The same, and the worker was of release 743f1a3, whose paths differ for some records.
+    /// The same, and the batch has fewer records now. To replace a file would lose the others.
+    ResumedInPart,
+    /// An earlier worker of release 743f1a3, whose paths differ for some records.
     ResumedFromOldPaths,
 }
 
@@ -249,6 +262,11 @@ impl<'a> Batch<'a> {
             records: &self.records[start..end],
             ..*self
         }
+    }
+
+    /// Whether the records are dead letters.
+    pub(crate) fn is_replay(&self) -> bool {
+        is_replay_key(self.shard_key)
     }
 
     pub(crate) fn first_sequence_number(&self) -> &'a str {

@@ -2,11 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
-use anabranch_wire::pipe_state::RecordId;
+use anabranch_wire::pipe_state::{RecordId, STARTING, StoredPipeHealth};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-/// Collects the facts about a running pipe.
+use crate::configured::ConfiguredPipe;
+use crate::spread::Load;
+use crate::stored::ShareReport;
+
+/// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]
 pub struct PipeReport(Mutex<Facts>);
 
@@ -15,6 +21,15 @@ struct Facts {
     /// Why the pipe does not run at all.
     problem: Option<String>,
     is_paused: bool,
+    /// Whether the target is open and the shards are read.
+    has_started: bool,
+    role: PipeRole,
+    /// The other workers of the pipe, each with its last report.
+    others: Vec<(String, Option<ShareReport>)>,
+    has_old_workers: bool,
+    /// Without `fill_percent`.
+    load: Load,
+    fill: Fill,
     /// The number of places so far.
     places: u64,
     /// What keeps shards from continuing.
@@ -25,21 +40,45 @@ struct Facts {
     unmapped_by_target: (u64, String),
     /// Records that the target has taken.
     sent: u64,
-    /// Records that were given up.
+    /// Records that were dead-lettered or discarded.
     given_up: u64,
     /// Batches that are being processed.
     batches: u32,
     /// The sum of the processing times of all batches until `batches` last changed.
     batch_time: Duration,
     batches_changed: Option<Instant>,
+    /// When `batch_time` was last sampled, its value then, and its growth before that in percent.
+    batches_sampled: Option<(Instant, Duration, u32)>,
     /// When the rate was last measured, and `sent` at that time.
     rate_measured: Option<(Instant, u64)>,
-    /// Records that the target took in the interval of `rate`.
+    /// Records that the target took in the interval of `per_minute`.
     rate_records: u64,
-    rate: Option<String>,
+    per_minute: Option<u64>,
     last_error: Option<(SystemTime, String)>,
-    /// The sequence number of a record that is given up if the target refuses it again.
+    /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
+}
+
+/// Measures how much of a batch of files a worker fills in a `batch.window`.
+#[derive(Debug, Default)]
+struct Fill {
+    /// When the measurement began, and the window.
+    since: Option<(Instant, Duration)>,
+    /// The sum over the batches since then, in percent.
+    sum: usize,
+    percent: Option<usize>,
+}
+
+/// What a worker does for a pipe.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PipeRole {
+    /// Nothing any more. Only the counters of its report mean something.
+    #[default]
+    None,
+    /// It runs some of the shards, and its report is about these.
+    Member,
+    /// It has the lease. Its report is about the whole pipe, except for the counters.
+    Owner,
 }
 
 /// A part of a pipe that can be held up by itself.
@@ -66,14 +105,16 @@ struct Trouble {
     error: String,
 }
 
-/// Whether a pipe works, and why not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Whether a pipe works, and why not. The later ones need a person more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PipePhase {
     Running,
     Paused,
+    /// Not all shards are read yet, and nothing has failed.
+    Starting,
+    TargetUnavailable,
     /// A setting is wrong, or something that the pipe needs does not exist.
     NotRunning,
-    TargetUnavailable,
     /// The target refuses a record.
     Blocked,
 }
@@ -86,10 +127,12 @@ pub struct PipeHealth {
     pub state: String,
     /// Records that the target has taken since the start of the process.
     pub sent: u64,
-    /// Records that were given up since then.
+    /// Records that were dead-lettered or discarded since then.
     pub given_up: u64,
     /// Fields of delivered records that had no column, since then.
     pub unmapped: u64,
+    /// A sentence that names them.
+    pub unmapped_fields: Option<String>,
     /// Records that the target has taken per second in the last minute. `None` if it is suddenly much faster.
     pub rate: Option<String>,
     /// When the last error began, and its text.
@@ -103,25 +146,126 @@ impl PipeHealth {
     pub fn is_ready(&self) -> bool {
         matches!(self.phase, PipePhase::Running | PipePhase::Paused)
     }
+
+    pub(crate) fn stored(self, configured: &ConfiguredPipe) -> StoredPipeHealth {
+        StoredPipeHealth {
+            stream: configured.pipe.stream.clone(),
+            target: configured.target_name().to_owned(),
+            is_ready: self.is_ready(),
+            state: self.state,
+            rate: self.rate,
+            last_error: self.last_error,
+            blocked: self.blocked,
+            unmapped: self.unmapped_fields,
+        }
+    }
 }
 
 /// A refusal is reported if it lasts longer than this. Halving a batch often ends it.
 const TROUBLE_MIN: Duration = Duration::from_millis(500);
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
+const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
+/// A measurement of [`Fill`] takes at least this time, and then ends after [`FILL_WINDOWS`] or [`FILL_PERCENT`].
+const FILL_INTERVAL: Duration = Duration::from_secs(5);
+const FILL_WINDOWS: u32 = 4;
+const FILL_PERCENT: usize = 1_600;
 
 impl PipeReport {
     pub(crate) fn stopped(&self, problem: Option<String>) {
         let mut facts = self.lock();
         facts.troubles.clear();
-        facts.unmapped_by_target.0 = 0;
-        facts.is_paused = false;
+        facts.unmapped_by_target = (0, String::new());
+        (facts.has_started, facts.is_paused) = (false, false);
+        (facts.load, facts.fill) = Default::default();
         facts.problem = problem;
     }
 
-    /// Notes that the pipe has started.
-    pub(crate) fn started(&self) {
+    /// Notes that the pipe was told to stop.
+    pub(crate) fn stopping(&self) {
         let mut facts = self.lock();
-        (facts.problem, facts.is_paused) = (None, false);
+        (facts.has_started, facts.is_paused) = (false, false);
+        facts.load = Load::default();
+    }
+
+    /// Notes that the pipe has started.
+    pub(crate) fn started(&self, window: Duration) {
+        let mut facts = self.lock();
+        (facts.problem, facts.is_paused, facts.has_started) = (None, false, true);
+        facts.fill = Fill {
+            since: Some((Instant::now(), window)),
+            ..Fill::default()
+        };
+    }
+
+    pub fn role(&self) -> PipeRole {
+        self.lock().role
+    }
+
+    /// Whether this worker writes the status of the pipe.
+    pub fn is_owner(&self) -> bool {
+        self.role() == PipeRole::Owner
+    }
+
+    pub(crate) fn set_role(&self, role: PipeRole) {
+        self.lock().role = role;
+    }
+
+    pub(crate) fn set_others(&self, others: &[(&str, Option<&ShareReport>)]) {
+        let others = others
+            .iter()
+            .map(|(worker, it)| ((*worker).to_owned(), it.cloned()));
+        let mut facts = self.lock();
+        facts.change_batches(0);
+        facts.others = others.collect();
+    }
+
+    pub(crate) fn set_has_old_workers(&self, has_old_workers: bool) {
+        self.lock().has_old_workers = has_old_workers;
+    }
+
+    /// Whether a worker that cannot continue inside a record may get the pipe.
+    pub(crate) fn has_old_workers(&self) -> bool {
+        self.lock().has_old_workers
+    }
+
+    /// Takes the number of open shards of each worker.
+    pub(crate) fn listed(&self, open_shards: Vec<usize>, writes_files: bool) {
+        let load = &mut self.lock().load;
+        (load.open_shards, load.writes_files) = (open_shards, writes_files);
+    }
+
+    /// Counts files that have this part of the largest batch.
+    pub(crate) fn filled(&self, percent: usize) {
+        self.lock().fill.sum += percent;
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        let mut facts = self.lock();
+        let own = facts.fill.measure(Instant::now());
+        let others = facts.others.iter().map(|(_, it)| it.as_ref()?.fill_percent);
+        Load {
+            fill_percent: others.chain([own]).sum(),
+            ..facts.load.clone()
+        }
+    }
+
+    /// What a member tells the owner.
+    pub(crate) fn share(&self, configured: &ConfiguredPipe, epoch: u64) -> ShareReport {
+        let health = self.health();
+        let (mut facts, now) = (self.lock(), Instant::now());
+        let fill_percent = facts.fill.measure(now).filter(|_| facts.load.writes_files);
+        ShareReport {
+            epoch,
+            stream: configured.pipe.stream.clone(),
+            phase: health.phase,
+            state: health.state,
+            last_error: health.last_error,
+            blocked: health.blocked,
+            unmapped: health.unmapped_fields,
+            per_minute: facts.per_minute,
+            batches_percent: facts.sample_batches(now),
+            fill_percent,
+        }
     }
 
     pub(crate) fn paused(&self) {
@@ -143,13 +287,10 @@ impl PipeReport {
         self.lock().given_up += records;
     }
 
-    /// Takes the result of `Target::unmapped`. A new sentence appears as the last error.
+    /// Takes the result of `Target::unmapped`.
     pub(crate) fn unmapped(&self, total: u64, sentence: String) {
         let mut facts = self.lock();
         facts.unmapped += total.saturating_sub(facts.unmapped_by_target.0);
-        if facts.unmapped_by_target.1 != sentence && facts.troubles.is_empty() {
-            facts.last_error = Some((SystemTime::now(), sentence.clone()));
-        }
         facts.unmapped_by_target = (total, sentence);
     }
 
@@ -183,7 +324,7 @@ impl PipeReport {
         self.lock().skipped = sequence_number.cloned();
     }
 
-    /// Whether a user has decided to give up this record.
+    /// Whether a user has decided to skip this record.
     pub(crate) fn is_skipped(&self, sequence_number: &str) -> bool {
         self.lock().skipped.as_deref() == Some(sequence_number)
     }
@@ -207,21 +348,30 @@ impl PipeReport {
             (Some(problem), _) => (PipePhase::NotRunning, problem.clone()),
             (None, Some(trouble)) => trouble.state(),
             (None, None) if facts.is_paused => (PipePhase::Paused, "paused".to_owned()),
-            (None, None) => (PipePhase::Running, "running".to_owned()),
+            (None, None) if facts.has_started => (PipePhase::Running, "running".to_owned()),
+            (None, None) => (PipePhase::Starting, STARTING.to_owned()),
         };
-        PipeHealth {
+        let others = facts.others.iter().map(|(_, it)| it.as_ref()?.per_minute);
+        let per_minute: Option<u64> = others.chain([facts.per_minute]).sum();
+        let sentence = &facts.unmapped_by_target.1;
+        let mut health = PipeHealth {
             phase,
             state,
             sent: facts.sent,
             given_up: facts.given_up,
             unmapped: facts.unmapped,
-            rate: facts.rate.clone(),
+            unmapped_fields: (!sentence.is_empty()).then(|| sentence.clone()),
+            rate: per_minute.map(|records| per_second(records, RATE_INTERVAL)),
             last_error: {
                 let last = facts.last_error.as_ref();
                 last.map(|(since, error)| format!("{}: {error}", rfc3339(*since)))
             },
             blocked,
+        };
+        for (worker, share) in &facts.others {
+            add_share(&mut health, worker, share.as_ref());
         }
+        health
     }
 
     /// Counts a batch until the result is dropped.
@@ -231,7 +381,7 @@ impl PipeReport {
     }
 
     /// The sum of the processing times of all batches so far. Its growth per second is the average number of batches that
-    /// were processed at the same time.
+    /// were processed at the same time, in all workers of the pipe.
     pub fn batch_time(&self) -> Duration {
         let mut facts = self.lock();
         facts.change_batches(0);
@@ -240,6 +390,43 @@ impl PipeReport {
 
     fn lock(&self) -> MutexGuard<'_, Facts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The pipe is as well as its worst share.
+fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&ShareReport>) {
+    let Some(share) = share else {
+        if health.phase <= PipePhase::Starting {
+            health.phase = PipePhase::Starting;
+            health.state = format!("{STARTING}: waiting for the worker {worker}");
+        }
+        return;
+    };
+    if share.phase > health.phase {
+        health.phase = share.phase;
+        health.state.clone_from(&share.state);
+        health.blocked.clone_from(&share.blocked);
+    }
+    // Each begins with its time.
+    health.last_error = health.last_error.take().max(share.last_error.clone());
+    health.unmapped_fields = match (health.unmapped_fields.take(), share.unmapped.clone()) {
+        (Some(own), Some(other)) => Some(format!("{own}; {other}")),
+        (own, other) => own.or(other),
+    };
+}
+
+impl Fill {
+    fn measure(&mut self, now: Instant) -> Option<usize> {
+        let (since, window) = self.since?;
+        let elapsed = now.saturating_duration_since(since);
+        if elapsed >= FILL_INTERVAL
+            && (elapsed >= window * FILL_WINDOWS || self.sum >= FILL_PERCENT)
+        {
+            let percent = self.sum as u128 * window.as_millis() / elapsed.as_millis();
+            self.percent = usize::try_from(percent).ok();
+            (self.since, self.sum) = (Some((now, window)), 0);
+        }
+        self.percent
     }
 }
 
@@ -267,12 +454,14 @@ impl Facts {
         let elapsed = now.saturating_duration_since(since);
         let records = self.sent - before;
         if elapsed >= RATE_INTERVAL {
-            self.rate = Some(per_second(records, elapsed));
+            self.per_minute = Some((records * RATE_INTERVAL.as_secs()).div_ceil(elapsed.as_secs()));
             self.rate_records = records;
             self.rate_measured = Some((now, self.sent));
-        } else if self.rate.is_some() && records > 2 * self.rate_records + RATE_INTERVAL.as_secs() {
+        } else if self.per_minute.is_some()
+            && records > 2 * self.rate_records + RATE_INTERVAL.as_secs()
+        {
             // The pipe catches up: neither the last rate nor the slow part of this interval says how fast it is.
-            self.rate = None;
+            self.per_minute = None;
             self.rate_measured = Some((now, self.sent));
         }
     }
@@ -280,8 +469,25 @@ impl Facts {
     fn change_batches(&mut self, change: i32) {
         let now = Instant::now();
         let since = self.batches_changed.replace(now).unwrap_or(now);
-        self.batch_time += (now - since) * self.batches;
+        let others = self.others.iter().filter_map(|(_, it)| it.as_ref());
+        let percent = others.fold(self.batches * 100, |sum, it| {
+            sum.saturating_add(it.batches_percent)
+        });
+        self.batch_time += (now - since) * percent / 100;
         self.batches = self.batches.saturating_add_signed(change);
+    }
+
+    /// The average number of batches lately, in percent. Any work counts as at least 1.
+    fn sample_batches(&mut self, now: Instant) -> u32 {
+        self.change_batches(0);
+        let sample = (self.batches_sampled).get_or_insert((now, self.batch_time, 0));
+        let elapsed = now.saturating_duration_since(sample.0);
+        if elapsed >= BATCHES_INTERVAL {
+            let busy = self.batch_time.saturating_sub(sample.1).as_micros() * 100;
+            let percent = u32::try_from(busy.div_ceil(elapsed.as_micros())).unwrap_or(u32::MAX);
+            *sample = (now, self.batch_time, percent);
+        }
+        sample.2
     }
 }
 
@@ -322,7 +528,7 @@ mod tests {
         let mut rate_at = |secs: u64, sent: u64| {
             facts.sent = sent;
             facts.measure_rate(start + Duration::from_secs(secs));
-            facts.rate.clone()
+            facts.per_minute.map(|it| per_second(it, RATE_INTERVAL))
         };
         assert_eq!(rate_at(0, 0), None);
         assert_eq!(rate_at(60, 0).as_deref(), Some("0/s"));
@@ -331,6 +537,63 @@ mod tests {
         assert_eq!(rate_at(152, 30_000), None);
         assert_eq!(rate_at(153, 31_000).as_deref(), Some("500/s"));
         assert_eq!(rate_at(183, 61_000).as_deref(), Some("500/s"));
+    }
+
+    fn share(phase: PipePhase, state: &str) -> ShareReport {
+        ShareReport {
+            epoch: 0,
+            stream: "s".to_owned(),
+            phase,
+            state: state.to_owned(),
+            last_error: None,
+            blocked: None,
+            unmapped: None,
+            per_minute: Some(600),
+            batches_percent: 150,
+            fill_percent: None,
+        }
+    }
+
+    #[test]
+    fn a_pipe_runs_only_when_all_its_workers_say_so() {
+        let report = PipeReport::default();
+        assert_eq!(report.health().state, "starting");
+        report.started(Duration::ZERO);
+        let running = share(PipePhase::Running, "running");
+        let blocked = share(PipePhase::Blocked, "blocked");
+        for (third, expected) in [
+            (None, "starting: waiting for the worker c"),
+            (Some(&running), "running"),
+            (Some(&blocked), "blocked"),
+        ] {
+            report.set_others(&[("c", third), ("b", Some(&running))]);
+            assert_eq!(report.health().state, expected);
+            assert_eq!(report.health().is_ready(), expected == "running");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_owner_counts_the_batches_and_records_of_all_workers() {
+        let (report, other) = (PipeReport::default(), share(PipePhase::Running, "running"));
+        report.set_others(&[("b", Some(&other)), ("c", Some(&other))]);
+        assert_eq!(report.health().rate, None);
+        let _own = report.batch();
+        report.sent(300);
+        tokio::time::advance(RATE_INTERVAL).await;
+        assert_eq!(report.batch_time(), RATE_INTERVAL * 4);
+        assert_eq!(report.health().rate.as_deref(), Some("25/s"));
+    }
+
+    #[test]
+    fn fields_without_a_column_are_no_error() {
+        let report = PipeReport::default();
+        report.unmapped(1, "1 value had no column: a".to_owned());
+        let health = report.health();
+        assert_eq!((health.unmapped, health.last_error), (1, None));
+        assert_eq!(
+            health.unmapped_fields.as_deref(),
+            Some("1 value had no column: a")
+        );
     }
 
     #[test]

@@ -178,7 +178,7 @@ impl Policy {
         self.retry.attempts_max.is_some_and(|it| rejections > it)
     }
 
-    /// Whether a record of this age is given up before its next attempt.
+    /// Whether a record of this age is dead-lettered before its next attempt.
     pub(crate) fn is_expired(&self, rejections: u32, age: Duration) -> bool {
         (rejections > 0 || self.expires_unsent) && self.retry.age_max.is_some_and(|it| age > it)
     }
@@ -325,7 +325,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever the target rejects, each good record is sent successfully and each bad one is given up, in order.
+        /// Whatever the target rejects, each good record is sent successfully and each bad one is dead-lettered, in order.
         #[test]
         fn exactly_the_bad_records_are_given_up(bad in prop::collection::vec(any::<bool>(), 1..60), form in 0..3) {
             let mut steps = vec![Step::Send(Part::new((0..bad.len()).collect()))];

@@ -10,20 +10,36 @@ use anabranch_client::{CallError, Kinesis, Operation};
 use anabranch_consumers::PIPE_POSITIONS;
 use anabranch_wire::pipe_state::{
     FILES, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, PipeLease,
-    SKIPPED, StoredPipeHealth, WINDOWS, WORKERS, WritePipeStateInput, WritePipeStateOutput,
+    SHARES, SKIPPED, StoredPipeHealth, WINDOWS, WORKERS, WritePipeStateInput, WritePipeStateOutput,
 };
+use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::{Unreadable, decode};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::stored::{Plan, ReplayOrder, StoredPosition};
+use crate::assignment::Workers;
+use crate::spread::Layout;
+use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition};
+use crate::targets::{DOCUMENTS, VERSIONS};
 
-/// `revision/PIPE`: a random number that each write of the pipe's progress replaces.
+/// `revision/PIPE` for the owner, and `revision/PIPE/SHARE` for the other workers: a random number that each write of their
+/// progress replaces.
 pub(crate) const REVISIONS: &str = "revision/";
 /// `columns/PIPE`: the columns that the pipe has inferred.
 pub(crate) const COLUMNS: &str = "columns/";
 /// `replay/PIPE`: a [`ReplayOrder`].
 pub(crate) const REPLAYS: &str = "replay/";
+/// `replayed/PIPE/ID/PHASE/…`: the positions, the plan and the counts of the last replay.
+pub(crate) const REPLAYED: &str = "replayed/";
+
+/// `layout/PIPE`: a [`Layout`].
+const LAYOUTS: &str = "layout/";
+/// `identity/PIPE`: an [`Identity`].
+const IDENTITIES: &str = "identity/";
+/// `level/GROUP/WORKER`: the feature level of a worker. Release 743f1a3 has none.
+const LEVELS: &str = "level/";
+/// Layouts, and checkpoints inside records.
+const LEVEL: u32 = 1;
 
 /// A worker whose time is older than this, in milliseconds, does not keep a user from deleting its pipe.
 const STALE_AFTER_MILLIS: i64 = 15_000;
@@ -71,6 +87,8 @@ pub struct PipeState {
 pub(crate) struct SharedState {
     /// When each worker last showed that it runs, by its own clock. The keys are `GROUP/WORKER`.
     pub workers: BTreeMap<String, Value>,
+    /// The keys of those that report a feature level.
+    pub levels: BTreeSet<String>,
     pub leases: BTreeMap<String, PipeLease>,
     /// The leases as they are stored. Another release may encode the same lease differently.
     pub stored_leases: BTreeMap<String, Value>,
@@ -78,10 +96,27 @@ pub(crate) struct SharedState {
     pub unreadable: BTreeMap<String, Unreadable>,
     /// The pipes that were paused by command.
     pub paused: BTreeSet<String>,
-    /// The sequence numbers of records to give up, by pipe.
+    /// The sequence numbers of records to skip, by pipe.
     pub skipped: BTreeMap<String, String>,
     /// The replays without a result, by pipe.
     pub replays: BTreeMap<String, ReplayOrder>,
+    /// Those that belong to the leases.
+    pub layouts: BTreeMap<String, Layout>,
+    /// By pipe and worker. `None` if this release cannot read it.
+    pub shares: BTreeMap<String, BTreeMap<String, Option<ShareReport>>>,
+    /// The UIDs of the objects that the leases were taken for.
+    pub uids: BTreeMap<String, String>,
+    pub health: BTreeMap<String, Value>,
+}
+
+/// What a worker stores when it takes a lease.
+pub(crate) struct Takeover<'a> {
+    /// The lease so far, and how it is stored.
+    pub before: Option<(&'a PipeLease, &'a Value)>,
+    pub lease: &'a PipeLease,
+    pub layout: Option<Layout>,
+    pub uid: Option<&'a str>,
+    pub health: StoredPipeHealth,
 }
 
 /// Why it is not known how far a pipe is.
@@ -117,50 +152,36 @@ impl PipeState {
     }
 
     pub(crate) async fn shared(&self) -> Result<SharedState, CallError> {
-        let prefixes = [WORKERS, LEASES, PAUSED, SKIPPED, REPLAYS];
+        let prefixes = [
+            WORKERS, LEVELS, LEASES, PAUSED, SKIPPED, REPLAYS, LAYOUTS, SHARES, IDENTITIES, HEALTH,
+        ];
         let entries = self.store.list(prefixes.map(str::to_owned).into()).await?;
-        let mut state = SharedState::default();
-        for (key, value) in entries {
-            if let Some(worker) = key.strip_prefix(WORKERS) {
-                state.workers.insert(worker.to_owned(), value);
-            } else if let Some(pipe) = key.strip_prefix(PAUSED) {
-                state.paused.insert(pipe.to_owned());
-            } else if let (Some(pipe), Some(record)) = (key.strip_prefix(SKIPPED), value.as_str()) {
-                state.skipped.insert(pipe.to_owned(), record.to_owned());
-            } else if let Some(pipe) = key.strip_prefix(REPLAYS) {
-                let order = decode::<ReplayOrder>(&key, &value).ok();
-                let order = order.filter(|order| order.result.is_none());
-                state.replays.extend(order.map(|it| (pipe.to_owned(), it)));
-            } else if let Some(pipe) = key.strip_prefix(LEASES) {
-                match decode(&key, &value) {
-                    Ok(lease) => {
-                        state.leases.insert(pipe.to_owned(), lease);
-                        state.stored_leases.insert(pipe.to_owned(), value);
-                    }
-                    Err(error) => {
-                        state.unreadable.insert(pipe.to_owned(), error);
-                    }
-                }
-            }
-        }
-        Ok(state)
+        Ok(SharedState::of(entries))
     }
 
-    /// Shows the others that a worker runs, and what its pipes do. `now` is in milliseconds since 1970, and `None` removes the
+    /// Shows the others that a worker runs, together with `entries`. `now` is in milliseconds since 1970, and `None` removes the
     /// worker.
     pub(crate) async fn beat(
         &self,
         group: &str,
         worker: &str,
         now: Option<i64>,
-        health: &BTreeMap<String, StoredPipeHealth>,
+        mut entries: PipeEntries,
     ) -> Result<(), CallError> {
-        let key = format!("{WORKERS}{group}/{worker}");
-        let mut entries = PipeEntries::from([(key, json!(now))]);
-        let health = health.iter();
-        entries.extend(health.map(|(pipe, health)| (format!("{HEALTH}{pipe}"), json!(health))));
+        entries.insert(format!("{WORKERS}{group}/{worker}"), json!(now));
+        entries.insert(
+            format!("{LEVELS}{group}/{worker}"),
+            json!(now.and(Some(LEVEL))),
+        );
         let written = self.store.write(PipeEntries::new(), entries);
         written.await.map(drop)
+    }
+
+    /// Removes the worker with the key `GROUP/WORKER`, unless it has shown since `beat` that it runs.
+    pub(crate) async fn forget_worker(&self, key: &str, beat: Value) -> Result<(), CallError> {
+        let conditions = PipeEntries::from([(format!("{WORKERS}{key}"), beat)]);
+        let entries = [WORKERS, LEVELS].map(|prefix| (format!("{prefix}{key}"), Value::Null));
+        self.store.write(conditions, entries.into()).await.map(drop)
     }
 
     /// Replaces one entry. Returns false if it is no longer `before`.
@@ -175,41 +196,149 @@ impl PipeState {
         self.store.write(conditions, entries).await
     }
 
-    /// Replaces a lease. Returns false if the stored one is no longer `before`.
-    pub(crate) async fn replace_lease(
+    /// Takes a lease. Returns the layout that was stored with it, or `None` if the lease has changed since it was read.
+    #[allow(clippy::option_option, reason = "a pipe on one worker has no layout")]
+    pub(crate) async fn take(
         &self,
         pipe: &str,
-        before: Option<&Value>,
-        after: &PipeLease,
-    ) -> Result<bool, CallError> {
-        let key = format!("{LEASES}{pipe}");
-        self.replace(key, json!(before), json!(after)).await
+        takeover: Takeover<'_>,
+    ) -> Result<Option<Option<Layout>>, CallError> {
+        let Takeover {
+            before,
+            lease,
+            layout,
+            uid,
+            health,
+        } = takeover;
+        let key = |prefix: &str| format!("{prefix}{pipe}");
+        let mut expected = json!(before.map(|(_, stored)| stored));
+        let mut entries = PipeEntries::new();
+        if let Some((before, stored)) = before.filter(|it| it.0.generation != lease.generation) {
+            // The pipe moves. Its workers could add a position that the list lacks.
+            let Some(free) = self.release(pipe, before, stored).await? else {
+                return Ok(None);
+            };
+            (expected, entries) = (free, self.without_progress(pipe).await?);
+        }
+        let identity = uid.map(|uid| Identity {
+            uid: uid.to_owned(),
+            epoch: lease.epoch,
+            generation: lease.generation,
+        });
+        entries.extend([
+            (key(LEASES), json!(lease)),
+            (key(LAYOUTS), Value::Null),
+            (key(IDENTITIES), json!(identity)),
+            (key(HEALTH), json!(health)),
+        ]);
+        let conditions = PipeEntries::from([(key(LEASES), expected)]);
+        if layout.is_some() {
+            // The shards of unfinished files have to stay together.
+            let (mut conditions, mut entries) = (conditions.clone(), entries.clone());
+            conditions.insert(key(FILES), Value::Null);
+            entries.insert(key(LAYOUTS), json!(layout));
+            if self.store.write(conditions, entries).await? {
+                return Ok(Some(layout));
+            }
+        }
+        Ok(self.store.write(conditions, entries).await?.then_some(None))
     }
 
-    /// Moves a pipe to another start, and removes its positions. Returns false if it has changed since it was read.
-    pub(crate) async fn restart_pipe(
+    /// Frees a lease, and returns it. `None` if it is no longer `stored`.
+    pub(crate) async fn release(
         &self,
         pipe: &str,
-        before: Option<&Value>,
-        after: &PipeLease,
-    ) -> Result<bool, CallError> {
-        let revision = format!("{REVISIONS}{pipe}");
-        // A write after this would add a position that the list lacks.
-        let seen = json!(self.entry(&revision).await?);
+        lease: &PipeLease,
+        stored: &Value,
+    ) -> Result<Option<Value>, CallError> {
+        let free = json!(PipeLease {
+            owner: None,
+            ..lease.clone()
+        });
         let key = format!("{LEASES}{pipe}");
-        let conditions = PipeEntries::from([(key.clone(), json!(before)), (revision, seen)]);
-        let mut entries = self.without_progress(pipe).await?;
-        entries.insert(key, json!(after));
-        self.store.write(conditions, entries).await
+        let conditions = PipeEntries::from([(key.clone(), stored.clone())]);
+        let entries = [
+            (key, free.clone()),
+            (format!("{LAYOUTS}{pipe}"), Value::Null),
+        ];
+        let is_written = self.store.write(conditions, entries.into()).await?;
+        Ok(is_written.then_some(free))
     }
 
-    /// Removes everything about a pipe that was deleted.
-    pub async fn remove_pipe(&self, pipe: &str) -> Result<(), CallError> {
-        let others = [LEASES, PAUSED, SKIPPED, HEALTH, REVISIONS, COLUMNS, REPLAYS];
+    /// Asks the workers that share a pipe under `lease` to stop. They can still store their positions.
+    pub(crate) async fn end_layout(&self, pipe: &str, lease: &Value) -> Result<(), CallError> {
+        let conditions = PipeEntries::from([(format!("{LEASES}{pipe}"), lease.clone())]);
+        let entries = PipeEntries::from([(format!("{LAYOUTS}{pipe}"), Value::Null)]);
+        self.store.write(conditions, entries).await.map(drop)
+    }
+
+    /// Returns the layout, in which each of the listed shards has a worker. `None` if it has ended.
+    pub(crate) async fn extend_layout(
+        &self,
+        pipe: &str,
+        lease: &PipeLease,
+        stream: &str,
+        listed: &[Shard],
+    ) -> Result<Option<Layout>, CallError> {
+        let key = format!("{LAYOUTS}{pipe}");
+        // A write fails only if another worker has added shards, which it does once for each.
+        loop {
+            let stored = json!(self.entry(&key).await?);
+            let before = decode::<Layout>(&key, &stored).ok();
+            let Some(before) = before.filter(|it| it.belongs_to(lease)) else {
+                return Ok(None);
+            };
+            if before.stream.as_ref().is_some_and(|it| it != stream) {
+                // The stream was created again.
+                self.end_layout(pipe, &json!(lease)).await?;
+                return Ok(None);
+            }
+            let mut layout = before.clone();
+            layout.extend(stream, listed);
+            if layout == before || self.replace(key.clone(), stored, json!(layout)).await? {
+                return Ok(Some(layout));
+            }
+        }
+    }
+
+    /// The pipes that have a lease, each with the UID of its object if that is known.
+    pub async fn uids(&self) -> Result<BTreeMap<String, Option<String>>, CallError> {
+        let prefixes = [LEASES, IDENTITIES].map(str::to_owned);
+        let SharedState {
+            leases, mut uids, ..
+        } = SharedState::of(self.store.list(prefixes.into()).await?);
+        let pipes = leases.into_keys().map(|pipe| {
+            let uid = uids.remove(&pipe);
+            (pipe, uid)
+        });
+        Ok(pipes.collect())
+    }
+
+    /// Removes everything about a deleted pipe, unless the entries are those of another object than `uid`.
+    pub async fn remove_pipe(&self, pipe: &str, uid: Option<&str>) -> Result<(), CallError> {
+        let [lease, identity] = [LEASES, IDENTITIES].map(|prefix| format!("{prefix}{pipe}"));
+        let entries = self.store.list(vec![lease, identity.clone()]).await?;
+        let stored = json!(entries.get(&identity));
+        let known = SharedState::of(entries).uids.remove(pipe);
+        if known.is_some_and(|known| Some(known.as_str()) != uid) {
+            return Ok(());
+        }
+        self.remove(pipe, [(identity, stored)].into()).await
+    }
+
+    async fn remove(&self, pipe: &str, conditions: PipeEntries) -> Result<(), CallError> {
+        let others = [
+            LEASES, PAUSED, SKIPPED, HEALTH, REVISIONS, COLUMNS, REPLAYS, LAYOUTS, IDENTITIES,
+            DOCUMENTS, VERSIONS,
+        ];
         let mut entries = self.without_progress(pipe).await?;
         entries.extend(others.map(|prefix| (format!("{prefix}{pipe}"), Value::Null)));
-        self.store.write(PipeEntries::new(), entries).await?;
-        // Its worker may have added a position since the list. Without a lease, it adds no more.
+        let replayed = self.store.list(vec![format!("{REPLAYED}{pipe}/")]).await?;
+        entries.extend(replayed.into_keys().map(|key| (key, Value::Null)));
+        if !self.store.write(conditions, entries).await? {
+            return Ok(());
+        }
+        // Its workers may have added a position since the list. Without a lease, they add no more.
         let no_lease = PipeEntries::from([(format!("{LEASES}{pipe}"), Value::Null)]);
         let left = self.without_progress(pipe).await?;
         self.store.write(no_lease, left).await.map(drop)
@@ -229,12 +358,13 @@ impl PipeState {
             let (pipe, worker) = (pipe.to_owned(), worker.to_owned());
             return Err(DeleteError::Running { pipe, worker });
         }
-        Ok(self.remove_pipe(pipe).await?)
+        Ok(self.remove(pipe, PipeEntries::new()).await?)
     }
 
     /// `null` for all entries that say how far a pipe is.
     async fn without_progress(&self, pipe: &str) -> Result<PipeEntries, CallError> {
-        let prefixes = [PIPE_POSITIONS, WINDOWS].map(|prefix| format!("{prefix}{pipe}/"));
+        let prefixes = [PIPE_POSITIONS, WINDOWS, REVISIONS, SHARES];
+        let prefixes = prefixes.map(|prefix| format!("{prefix}{pipe}/"));
         let keys = self.store.list(prefixes.into()).await?.into_keys();
         let keys = keys.chain([format!("{FILES}{pipe}")]);
         Ok(keys.map(|key| (key, Value::Null)).collect())
@@ -262,6 +392,79 @@ impl PipeState {
 }
 
 impl SharedState {
+    fn of(entries: PipeEntries) -> Self {
+        let (mut state, mut identities) = (Self::default(), Vec::new());
+        for (key, value) in entries {
+            let (prefix, name) = key.split_at(key.find('/').map_or(0, |slash| slash + 1));
+            let name = name.to_owned();
+            match prefix {
+                WORKERS => state.workers.extend([(name, value)]),
+                LEVELS => state.levels.extend([name]),
+                HEALTH => state.health.extend([(name, value)]),
+                PAUSED => state.paused.extend([name]),
+                SKIPPED => (state.skipped).extend(value.as_str().map(|it| (name, it.to_owned()))),
+                REPLAYS => {
+                    let order = decode::<ReplayOrder>(&key, &value).ok();
+                    let order = order.filter(|order| order.result.is_none());
+                    state.replays.extend(order.map(|it| (name, it)));
+                }
+                LAYOUTS => (state.layouts).extend(decode(&key, &value).map(|it| (name, it))),
+                IDENTITIES => {
+                    identities.extend(decode::<Identity>(&key, &value).map(|it| (name, it)))
+                }
+                SHARES => {
+                    let (pipe, worker) = name.split_once('/').unwrap_or_default();
+                    let shares = state.shares.entry(pipe.to_owned()).or_default();
+                    shares.insert(worker.to_owned(), decode(&key, &value).ok());
+                }
+                LEASES => match decode(&key, &value) {
+                    Ok(lease) => {
+                        state.leases.insert(name.clone(), lease);
+                        state.stored_leases.insert(name, value);
+                    }
+                    Err(error) => state.unreadable.extend([(name, error)]),
+                },
+                _ => {}
+            }
+        }
+        let leases = &state.leases;
+        (state.layouts)
+            .retain(|pipe, it| leases.get(pipe).is_some_and(|lease| it.belongs_to(lease)));
+        identities.retain(|(pipe, it)| leases.get(pipe).is_some_and(|lease| it.belongs_to(lease)));
+        let uids = identities.into_iter().map(|(pipe, it)| (pipe, it.uid));
+        state.uids = uids.collect();
+        state
+    }
+
+    /// Whether the owner of a pipe runs.
+    pub(crate) fn has_owner(&self, pipe: &str, workers: &Workers) -> bool {
+        let owner = self.leases.get(pipe).and_then(|it| it.owner.as_ref());
+        owner.is_some_and(|owner| workers.all.contains(owner))
+    }
+
+    /// What a worker reports about its shards under the lease of now.
+    fn share(&self, pipe: &str, worker: &str) -> Option<&ShareReport> {
+        let share = self.shares.get(pipe)?.get(worker)?.as_ref()?;
+        (share.epoch == self.leases.get(pipe)?.epoch).then_some(share)
+    }
+
+    /// Whether a worker other than the owner still works under the lease of a pipe.
+    pub(crate) fn is_shared(&self, pipe: &str, workers: &Workers) -> bool {
+        let mut workers = workers.all.iter();
+        workers.any(|worker| self.share(pipe, worker).is_some())
+    }
+
+    /// The workers of a pipe's layout without the owner, each with its report.
+    pub(crate) fn other_shares(&self, pipe: &str) -> Vec<(&str, Option<&ShareReport>)> {
+        let shares = self
+            .layouts
+            .get(pipe)
+            .into_iter()
+            .flat_map(|it| &it.shares[1..]);
+        let shares = shares.map(|it| (it.worker.as_str(), self.share(pipe, &it.worker)));
+        shares.collect()
+    }
+
     /// The owner of a pipe, if its clock says that it has shown lately that it runs. For commands: workers trust no clocks.
     pub(crate) fn recent_owner(&self, pipe: &str, now: i64) -> Option<&str> {
         let owner = self.leases.get(pipe)?.owner.as_deref()?;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use anabranch_consumers::{Lease as ShardPosition, PIPE_POSITIONS};
 use anabranch_wire::Text;
+use anabranch_wire::pipe_state::{PipeLease, RecordId};
 use anabranch_wire::versioned_json::{Unreadable, decode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::batch::{Checkpoint, Origin};
+use crate::report::PipePhase;
 
 /// The checkpoint of a shard before its first record, if the pipe starts at the oldest record.
 pub(crate) const TRIM_HORIZON: &str = "TRIM_HORIZON";
@@ -87,17 +89,59 @@ pub(crate) struct Plan {
     /// How the paths follow from the records. `None` in the plans of release 743f1a3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paths: Option<u32>,
+    /// How many user records the files have. `None` if that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records: Option<usize>,
 }
 
 impl Plan {
     pub(crate) const PATHS: u32 = 2;
 
-    /// The origin of its files for the next worker.
-    pub(crate) fn origin(&self) -> Origin {
+    /// The origin of its files for the next worker, which has read `records` of its records again.
+    pub(crate) fn origin(&self, records: usize) -> Origin {
         match self.paths {
-            Some(_) => Origin::Resumed,
+            Some(_) if self.records.is_some_and(|planned| planned <= records) => Origin::Resumed,
+            Some(_) => Origin::ResumedInPart,
             None => Origin::ResumedFromOldPaths,
         }
+    }
+}
+
+/// What a worker other than the owner does in its shards. The owner adds it to the health of the pipe.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ShareReport {
+    /// That of the lease under which it works.
+    pub epoch: u64,
+    /// The server hides the errors from those who may not read this stream.
+    pub stream: String,
+    pub phase: PipePhase,
+    pub state: String,
+    pub last_error: Option<String>,
+    pub blocked: Option<RecordId>,
+    pub unmapped: Option<String>,
+    /// Records that the target has taken.
+    pub per_minute: Option<u64>,
+    /// The average number of batches that wait for the function, in percent.
+    pub batches_percent: u32,
+    /// See `Load::fill_percent`.
+    pub fill_percent: Option<usize>,
+}
+
+/// The object that a pipe's entries belong to. It is not in the lease, because release 743f1a3 cannot take a lease with more
+/// members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Identity {
+    pub uid: String,
+    /// Those of the lease that was taken with it.
+    pub epoch: u64,
+    pub generation: u64,
+}
+
+impl Identity {
+    /// False if an earlier release has taken the lease since, maybe for another object. A move raises both numbers.
+    pub(crate) fn belongs_to(&self, lease: &PipeLease) -> bool {
+        lease.epoch.wrapping_sub(self.epoch) == lease.generation.wrapping_sub(self.generation)
     }
 }
 
@@ -107,6 +151,12 @@ pub(crate) struct ReplayOrder {
     /// Milliseconds since 1970. The dead letters from `from` to before `until` are replayed.
     pub from: i64,
     pub until: i64,
+    /// Random. The progress of the replay is stored under it.
+    pub id: u64,
+    /// Counts how often the replay was continued after an error.
+    pub attempt: u32,
+    /// Whether a dead letter may replace a newer row or document with its key.
+    pub overwrites: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<ReplayResult>,
 }
@@ -123,6 +173,10 @@ pub struct ReplayResult {
     pub incomplete: u64,
     /// Why the replay ended early.
     pub error: Option<String>,
+    /// Whether records may be delivered despite the error, so that only this replay can do the rest without duplicates.
+    pub can_continue: bool,
+    /// Whether the counts can lack the last records before an interruption.
+    pub was_interrupted: bool,
 }
 
 /// Creates the positions that a worker stores for the shards of one stream.
@@ -158,11 +212,12 @@ impl PositionBuilder {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_wire::pipe_state::{PipeLease, StoredPipeHealth};
+    use anabranch_wire::pipe_state::StoredPipeHealth;
     use serde::de::DeserializeOwned;
     use serde_json::json;
 
     use super::*;
+    use crate::spread::Layout;
     use crate::targets::ShardWindow;
 
     /// These values are on disks: they never change.
@@ -172,10 +227,13 @@ mod tests {
     const POSITION_WITH_MARKS: &str = r#"{"application":"p","checkpoint":"4959","confirmed":{"at":"4960.2.0","target":7},"is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","lanes":[{"done":"4960.2.0","sending":"4961"},{}],"owner":"w","renewal":"4959"}"#;
     const PLAN: &str =
         r#"{"ends":{"shardId-000000000001":"4959"},"name":"20260131T120000Z-0000abcd"}"#;
-    const PLAN_WITH_PATHS: &str = r#"{"ends":{"shardId-000000000001":"4959.2.0"},"name":"20260131T120000Z-0000abcd","paths":2}"#;
+    const PLAN_WITH_PATHS: &str = r#"{"ends":{"shardId-000000000001":"4959.2.0"},"name":"20260131T120000Z-0000abcd","paths":2,"records":7}"#;
     const WINDOW: &str = r#"{"position":"4959","start":1766000000000,"state":{"sum":3}}"#;
     const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
-    const REPLAY: &str = r#"{"from":0,"result":{"delivered":3,"error":null,"incomplete":0,"rejected":1},"until":1766000000000}"#;
+    const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
+    const SHARE: &str = r#"{"batchesPercent":150,"blocked":null,"epoch":3,"fillPercent":null,"lastError":null,"perMinute":60,"phase":"Running","state":"running","stream":"orders","unmapped":null}"#;
+    const IDENTITY: &str = r#"{"epoch":3,"generation":1,"uid":"a/b"}"#;
+    const REPLAY: &str = r#"{"attempt":0,"from":0,"id":7,"overwrites":false,"result":{"canContinue":false,"delivered":3,"error":null,"incomplete":0,"rejected":1,"wasInterrupted":false},"until":1766000000000}"#;
 
     fn parsed(text: &str) -> Value {
         serde_json::from_str(text).expect("JSON")
@@ -209,6 +267,9 @@ mod tests {
         assert_versioned::<ShardWindow>(WINDOW);
         assert_versioned::<StoredPipeHealth>(HEALTH);
         assert_versioned::<ReplayOrder>(REPLAY);
+        assert_versioned::<Layout>(LAYOUT);
+        assert_versioned::<ShareReport>(SHARE);
+        assert_versioned::<Identity>(IDENTITY);
         let builder = PositionBuilder {
             pipe: "p".to_owned(),
             worker: "w".to_owned(),

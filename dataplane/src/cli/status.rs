@@ -265,7 +265,13 @@ fn pipes(pipes: &[Pipe]) -> String {
             format!("{}{}", mark(pipe.level), pipe.state),
         ]
     });
-    table(&["PIPE", "TO", "RATE", "STATE"], rows)
+    let unmapped = pipes.iter().filter_map(|pipe| {
+        let sentence = pipe.unmapped.as_ref()?;
+        Some(format!("{}: {sentence}", pipe.pipe_name))
+    });
+    let lines = [table(&["PIPE", "TO", "RATE", "STATE"], rows)];
+    let lines: Vec<String> = lines.into_iter().chain(unmapped).collect();
+    lines.join("\n")
 }
 
 pub(super) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {

@@ -32,6 +32,8 @@ pub(super) struct Limits {
     pub(super) batch: BatchLimits,
     /// The largest sum of [`Shape::size`].
     pub(super) size_max: usize,
+    /// Whether the user records of a record stay together, even beyond `batch`.
+    pub(super) keeps_records: bool,
 }
 
 /// The facts of a moment.
@@ -133,8 +135,9 @@ impl Batcher {
                 }
                 self.batch.window = shape.window_of(record);
                 self.batch.due = Some(moment.now + self.limits.batch.window);
-            } else if self.is_full(moment)
-                || self.batch.bytes + record.data.len() > self.limits.batch.bytes_max
+            } else if (self.is_full(moment)
+                || self.batch.bytes + record.data.len() > self.limits.batch.bytes_max)
+                && !self.belongs_to_last(record)
                 || self.batch.size.saturating_add(size) > self.limits.size_max
                 || self.batch.window.as_ref().is_some_and(is_outside)
             {
@@ -181,6 +184,11 @@ impl Batcher {
         }
         self.asked = Some(moment.now);
         Decision::Ask
+    }
+
+    fn belongs_to_last(&self, record: &UserRecord) -> bool {
+        let last = self.batch.records.last();
+        self.limits.keeps_records && last.is_some_and(|last| last.is_followed_by(record))
     }
 
     fn is_full(&self, moment: &Moment) -> bool {

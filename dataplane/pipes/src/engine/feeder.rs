@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use super::intake::Decoded;
 use super::queue::{Sender, Signal};
 use super::run::{Run, Stop, within};
-use crate::batch::{Checkpoint, UserRecord};
+use crate::batch::{Batch, Checkpoint, Origin, UserRecord};
 use crate::dead_letters::Stage;
 use crate::report::Place;
 use crate::retry::{Backoff, GiveUpReason, Part};
@@ -25,6 +25,10 @@ pub(super) struct Feeder {
     pub(super) planned_end: Option<Checkpoint>,
     /// Cancelled when that batch is finished, if it is one for all shards.
     pub(super) plan_done: Option<CancellationToken>,
+    /// The name of its files.
+    pub(super) planned_files: Option<(String, Origin)>,
+    /// The last record that was transformed, and how many of its parts the transformation has dropped.
+    pub(super) dropped: (Text, u32),
 }
 
 impl Feeder {
@@ -47,14 +51,60 @@ impl Feeder {
                 checked.push(record);
                 continue;
             }
-            // Those before it do not wait for it.
-            self.lane.send(std::mem::take(&mut checked)).await?;
+            if is_planned && self.has_file(&record).await? {
+                self.run.journal.ledger().replace(&record, 0);
+                continue;
+            }
+            // Those before it do not wait for it, unless their batch would store a checkpoint inside the record.
+            let waits = |it: &UserRecord| self.run.stores_ends() && it.is_followed_by(&record);
+            let waiting = checked.split_off(checked.partition_point(|it| !waits(it)));
+            self.lane
+                .send(std::mem::replace(&mut checked, waiting))
+                .await?;
             let rejected = Decoded { record, error };
             let is_fresh = std::mem::replace(&mut is_refreshed, true);
             let stage = self.run.stage_at_target();
             checked.extend(hold(&self.run, self.place, rejected, stage, is_fresh).await?);
         }
         self.lane.send(checked).await
+    }
+
+    /// Corrects [`UserRecord::kept_before`] in the pieces that a transformation has made of `record`.
+    pub(super) fn renumber(&mut self, record: &UserRecord, pieces: &mut [Decoded]) {
+        if self.dropped.0 != record.sequence_number {
+            self.dropped = (record.sequence_number.clone(), 0);
+        }
+        self.dropped.1 += u32::from(pieces.is_empty());
+        for piece in pieces {
+            piece.record.kept_before = record.kept_before.saturating_sub(self.dropped.1);
+        }
+    }
+
+    /// See [`crate::targets::Target::has_file`].
+    async fn has_file(&self, record: &UserRecord) -> Result<bool, Stop> {
+        let (run, Some((name, origin))) = (&self.run, &self.planned_files) else {
+            return Ok(false);
+        };
+        let batch = Batch {
+            name,
+            origin: *origin,
+            ..Batch::of(&run.source, std::slice::from_ref(record))
+        };
+        let mut backoff = Backoff::default();
+        loop {
+            match within(
+                run.capabilities.timeout,
+                run.outputs.target.has_file(&batch),
+            )
+            .await
+            {
+                Ok(has_file) => {
+                    run.report.clear(self.place);
+                    return Ok(has_file);
+                }
+                Err(error) => run.outage(self.place, &error, &mut backoff).await?,
+            }
+        }
     }
 
     pub(super) async fn signal(&mut self, signal: Signal) -> Result<(), Stop> {
@@ -81,7 +131,7 @@ impl Feeder {
     }
 }
 
-/// Waits until a rejected record passes the check of the target, or is given up. `is_fresh`: the target has read its
+/// Waits until a rejected record passes the check of the target, or is dead-lettered. `is_fresh`: the target has read its
 /// columns since the record was read.
 pub(super) async fn hold(
     run: &Run,

@@ -1,13 +1,17 @@
 //! Writes the [`Ledger`] of a pipe to the server.
 //!
-//! **Invariant:** each write requires the lease that the worker took, and the revision that the last write left. So a worker
+//! **Invariant:** each write requires the lease that the worker runs under, and the revision that the last write left. So a worker
 //! that lost its lease changes nothing, and neither does a write that arrives after a later one.
+//!
+//! The workers of a pipe share the plan and the inferred columns. A write of these also requires their last known value.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anabranch_client::CallError;
-use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease, WINDOWS};
+use anabranch_wire::pipe_state::{FILES, LEASES, PipeEntries, PipeLease, WINDOWS};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -16,6 +20,7 @@ use super::ledger::Ledger;
 use super::run::Stop;
 use crate::assignment::LOST_AFTER;
 use crate::state::{COLUMNS, PipeState, REVISIONS};
+use crate::stored::Plan;
 use crate::targets::{DeliveryError, ShardStates};
 
 const BACKOFF: Duration = Duration::from_millis(250);
@@ -26,24 +31,38 @@ pub(super) struct Owner {
     pub(super) state: PipeState,
     pub(super) pipe: String,
     pub(super) lease: PipeLease,
+    /// The index of this worker's share. `None` if it has all shards.
+    pub(super) share: Option<usize>,
 }
 
+/// An entry, and the value that it must have.
+type Guard = (String, Value);
+
 impl Owner {
-    /// Writes entries in place of `revision`, or of whatever an earlier write with this lease has left. Gives up when
-    /// another worker would take over.
+    /// Writes entries in place of `revision`, or of whatever an earlier write with this lease has left. Fails when another
+    /// worker would take over. Returns false if the entry of `guard` has neither its expected nor its new value.
     pub(super) async fn write(
         &self,
         revision: &mut Value,
+        guard: Option<Guard>,
         mut entries: PipeEntries,
-    ) -> Result<(), Stop> {
+    ) -> Result<bool, Stop> {
         // JSON numbers of up to 53 bits are exact everywhere.
         let next = json!(fastrand::u64(..1 << 53));
-        entries.insert(format!("{REVISIONS}{}", self.pipe), next.clone());
+        entries.insert(self.revision_key(), next.clone());
         let mut last_error = None;
         let writing = async {
             while *revision != next {
-                match self.attempt(revision, &entries).await {
-                    Ok(Some(stored)) => *revision = stored,
+                match self.attempt(revision, guard.as_ref(), &entries).await {
+                    Ok(Some(mut stored)) => {
+                        *revision = stored.remove(&self.revision_key()).unwrap_or_default();
+                        if let Some((key, expected)) = &guard
+                            && let found = stored.remove(key).unwrap_or_default()
+                            && found != *expected
+                        {
+                            return Ok(*revision == next || entries.get(key) == Some(&found));
+                        }
+                    }
                     Ok(None) => return Err(Stop::LeaseLost),
                     Err(error) if error.is_transient() => {
                         last_error = Some(error);
@@ -52,7 +71,7 @@ impl Owner {
                     Err(error) => return Err(error.into()),
                 }
             }
-            Ok(())
+            Ok(true)
         };
         let written = timeout(LOST_AFTER, writing).await;
         written.unwrap_or_else(|_| {
@@ -61,43 +80,56 @@ impl Owner {
         })
     }
 
-    /// Returns the stored revision, or `None` if the lease is lost.
+    /// Returns the stored revision and the guarded entry, or `None` if the lease is lost.
     async fn attempt(
         &self,
         revision: &Value,
+        guard: Option<&Guard>,
         entries: &PipeEntries,
-    ) -> Result<Option<Value>, CallError> {
-        let [lease_key, revision_key] = [LEASES, REVISIONS].map(|it| format!("{it}{}", self.pipe));
-        let lease = json!(self.lease);
-        let conditions = PipeEntries::from([
+    ) -> Result<Option<PipeEntries>, CallError> {
+        let (lease_key, lease) = (format!("{LEASES}{}", self.pipe), json!(self.lease));
+        let mut conditions = PipeEntries::from([
             (lease_key.clone(), lease.clone()),
-            (revision_key.clone(), revision.clone()),
+            (self.revision_key(), revision.clone()),
         ]);
+        conditions.extend(guard.cloned());
+        let keys: Vec<String> = conditions.keys().cloned().collect();
         if self.state.store.write(conditions, entries.clone()).await? {
-            return Ok(entries.get(&revision_key).cloned());
+            let written = |key: String| entries.get(&key).cloned().map(|value| (key, value));
+            return Ok(Some(keys.into_iter().filter_map(written).collect()));
         }
-        let keys = vec![lease_key.clone(), revision_key.clone()];
-        let mut stored = self.state.store.list(keys).await?;
-        let is_mine = stored.get(&lease_key) == Some(&lease);
-        Ok(is_mine.then(|| stored.remove(&revision_key).unwrap_or_default()))
+        let stored = self.state.store.list(keys).await?;
+        Ok((stored.get(&lease_key) == Some(&lease)).then_some(stored))
+    }
+
+    fn revision_key(&self) -> String {
+        match self.share {
+            None | Some(0) => format!("{REVISIONS}{}", self.pipe),
+            Some(share) => format!("{REVISIONS}{}/{share}", self.pipe),
+        }
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Journal {
-    /// `None` for a replay, which stores no progress.
-    owner: Option<Owner>,
+    owner: Owner,
     ledger: Mutex<Ledger>,
     /// Held during a write. Those who wait for it share the next one.
     revision: tokio::sync::Mutex<Value>,
+    /// Whether a change of the plan may be stored, although its write has not succeeded.
+    is_plan_unknown: AtomicBool,
+    /// The stored columns, as last read or written.
+    columns: tokio::sync::Mutex<Value>,
 }
 
 impl Journal {
-    pub(super) fn new(owner: Option<Owner>, ledger: Ledger, revision: Value) -> Self {
+    pub(super) fn new(owner: Owner, ledger: Ledger, revision: Value) -> Self {
         Self {
             owner,
             ledger: Mutex::new(ledger),
             revision: revision.into(),
+            is_plan_unknown: AtomicBool::new(false),
+            columns: Value::Null.into(),
         }
     }
 
@@ -107,16 +139,22 @@ impl Journal {
 
     /// Returns when all changes so far are stored. Without changes, it writes nothing.
     pub(super) async fn flush(&self) -> Result<(), Stop> {
-        let Some(owner) = &self.owner else {
-            return Ok(());
-        };
         let needed = self.ledger().version();
         let mut revision = self.revision.lock().await;
         loop {
             let Some(changes) = self.ledger().changes(needed) else {
                 return Ok(());
             };
-            owner.write(&mut revision, changes.entries.clone()).await?;
+            // If the plan was removed, another worker may have stored its own since.
+            let has_plan = self.is_shared() && changes.entries.contains_key(&self.key(FILES, ""));
+            if has_plan && self.is_plan_unknown.swap(true, Relaxed) {
+                return Err(Stop::Stopped);
+            }
+            (self
+                .owner
+                .write(&mut revision, None, changes.entries.clone()))
+            .await?;
+            self.is_plan_unknown.store(false, Relaxed);
             self.ledger().stored(&changes);
             if changes.is_complete {
                 return Ok(());
@@ -124,16 +162,38 @@ impl Journal {
         }
     }
 
+    /// Whether other workers run other shards of the pipe.
+    pub(super) fn is_shared(&self) -> bool {
+        self.owner.share.is_some()
+    }
+
+    /// Stores a plan, and all changes before it. Returns false while another worker has one: a pipe has at most one plan, as in
+    /// release 743f1a3.
+    pub(super) async fn store_plan(&self, plan: &Plan) -> Result<bool, Stop> {
+        if self.is_shared() && !self.ledger().has_plan() {
+            self.flush().await?;
+            let key = self.key(FILES, "");
+            if !self.swap((key, Value::Null), json!(plan)).await? {
+                return Ok(false);
+            }
+        }
+        self.ledger().set_plan(Some(plan.clone()));
+        self.flush().await.map(|()| true)
+    }
+
+    /// Replaces an entry that the workers share. Returns false if it has another value.
+    async fn swap(&self, guard: Guard, value: Value) -> Result<bool, Stop> {
+        let entries = PipeEntries::from([(guard.0.clone(), value)]);
+        let mut revision = self.revision.lock().await;
+        self.owner.write(&mut revision, Some(guard), entries).await
+    }
+
     fn key(&self, prefix: &str, rest: &str) -> String {
-        let pipe = self.owner.as_ref().map_or("", |owner| &owner.pipe);
-        format!("{prefix}{pipe}{rest}")
+        format!("{prefix}{}{rest}", self.owner.pipe)
     }
 
     async fn get(&self, key: String) -> Result<Option<(String, Value)>, DeliveryError> {
-        let Some(owner) = &self.owner else {
-            return Ok(None);
-        };
-        let stored = owner.state.entry(&key).await;
+        let stored = self.owner.state.entry(&key).await;
         let stored = stored.map_err(|error| DeliveryError::Target(error.to_string()))?;
         Ok(stored.map(|value| (key, value)))
     }
@@ -157,10 +217,19 @@ impl ShardStates for Journal {
     }
 
     async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError> {
-        self.get(self.key(COLUMNS, "")).await
+        let mut known = self.columns.lock().await;
+        let stored = self.get(self.key(COLUMNS, "")).await?;
+        *known = json!(stored.as_ref().map(|(_, value)| value));
+        Ok(stored)
     }
 
     async fn store_columns(&self, columns: Value) -> Result<(), DeliveryError> {
-        self.put(self.key(COLUMNS, ""), columns).await
+        let mut known = self.columns.lock().await;
+        let guard = (self.key(COLUMNS, ""), known.clone());
+        if !matches!(self.swap(guard, columns.clone()).await, Ok(true)) {
+            return Err(DeliveryError::Superseded);
+        }
+        *known = columns;
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Sends one batch after the other, until each record is delivered or given up.
+//! Sends one batch after the other, until each record is delivered or dead-lettered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use anabranch_crds::desired_pipe::BatchLimits;
 use anabranch_wire::Text;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::batcher::{Batcher, Decision, Limits, Moment, Shape};
@@ -18,10 +18,10 @@ use super::queue::{Receiver, Signal};
 use super::run::{Run, Stop, within};
 use crate::batch::{Batch, Origin, UserRecord};
 use crate::dead_letters::Stage;
-use crate::report::Place;
+use crate::report::{Cause, Place};
 use crate::retry::{Backoff, GiveUpReason, Part, Policy, Step};
 use crate::stored::Plan;
-use crate::targets::{Confirmation, DeliveryError, Rejection, Transform, Transformed};
+use crate::targets::{Confirmation, DeliveryError, Rejection, Transform, Transformed, Unit};
 
 /// The records of one call of a transformation, as in Amazon Data Firehose.
 const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
@@ -29,6 +29,11 @@ const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
     bytes_max: 3 << 20,
     window: Duration::ZERO,
 };
+
+/// How often a worker tries to store its plan while another one writes files.
+const TURN_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a lane looks whether the workers of an earlier release have stopped.
+const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Lane {
@@ -111,8 +116,10 @@ impl Lane {
             };
             match batcher.decide(&self, &moment) {
                 Decision::Send(records) => {
+                    self.count_fill(&records);
                     self.process(records).await?;
                     queue.keep(batcher.memory());
+                    self.end_turn().await?;
                 }
                 Decision::Resume(records) => {
                     self.resume(records, files.take()).await?;
@@ -153,6 +160,7 @@ impl Lane {
                 ..batch
             },
             size_max: takes.bytes_max,
+            keeps_records: self.run.stores_ends() && self.run.capabilities.unit == Unit::UserRecord,
         }
     }
 
@@ -171,7 +179,8 @@ impl Lane {
         records: Vec<UserRecord>,
         files: Option<(Plan, CancellationToken)>,
     ) -> Result<(), Stop> {
-        self.files = (files.as_ref()).map(|(plan, _)| (plan.name.clone(), plan.origin()));
+        self.files =
+            (files.as_ref()).map(|(plan, _)| (plan.name.clone(), plan.origin(records.len())));
         if records.is_empty() {
             self.close_plan();
         } else {
@@ -183,7 +192,7 @@ impl Lane {
         Ok(())
     }
 
-    /// Sends a batch until each record is delivered or given up. A batch without records ends the open window.
+    /// Sends a batch until each record is delivered or dead-lettered. A batch without records ends the open window.
     async fn process(&mut self, records: Vec<UserRecord>) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
         let (policy, stage, needs_function) = match self.output {
@@ -218,6 +227,7 @@ impl Lane {
                 steps.push(Step::GiveUp(first, reason));
                 continue;
             }
+            self.end_at_record(&mut part.records).await?;
             match self.call(&part).await? {
                 Ok(()) => {
                     self.delivered(&part.records, is_in_order);
@@ -250,7 +260,50 @@ impl Lane {
         Ok(())
     }
 
-    /// Keeps records that were given up out of the batch that a later worker resumes. It would be halved in other places.
+    /// Lets a batch end at a whole record if it can. If not, waits until all workers can continue inside one.
+    async fn end_at_record(&self, records: &mut [UserRecord]) -> Result<(), Stop> {
+        let run = &self.run;
+        if !run.stores_ends() || !matches!(self.output, Output::Target) {
+            return Ok(());
+        }
+        run.journal.ledger().mark_last(records);
+        while run.report.has_old_workers() {
+            let ends: BTreeMap<_, _> = records.iter().map(|it| (&it.shard, it.is_last)).collect();
+            if ends.values().all(|is_last| *is_last) {
+                break;
+            }
+            let problem = "a part of a record can be delivered only when all workers are upgraded";
+            (run.report).trouble(self.place, Cause::Configuration, problem);
+            run.tasks.unless_stopped(sleep(UPGRADE_INTERVAL)).await?;
+        }
+        Ok(())
+    }
+
+    fn writes_files(&self) -> bool {
+        self.run.writes_files() && matches!(self.output, Output::Target)
+    }
+
+    /// A file pipe gets more workers only if they would fill their batches.
+    fn count_fill(&self, records: &[UserRecord]) {
+        if self.writes_files() && !self.run.is_replay {
+            let limits = self.limits().batch;
+            let bytes: usize = records.iter().map(|it| it.data.len()).sum();
+            let by_size = bytes * 100 / limits.bytes_max.max(1);
+            let by_count = records.len() * 100 / limits.records_max.max(1);
+            self.run.report.filled(by_size.max(by_count));
+        }
+    }
+
+    /// Lets another worker write its files, also if this one has more.
+    async fn end_turn(&self) -> Result<(), Stop> {
+        if self.writes_files() && self.run.journal.is_shared() {
+            self.run.journal.flush().await?;
+            (self.run.tasks.unless_stopped(sleep(TURN_INTERVAL * 2))).await?;
+        }
+        Ok(())
+    }
+
+    /// Keeps dead-lettered records out of the batch that a later worker resumes. It would be halved in other places.
     fn pass(&self, given_up: &[UserRecord], steps: &[Step<UserRecord>]) {
         let (Some(last), Output::Target) = (given_up.last(), &self.output) else {
             return;
@@ -327,7 +380,7 @@ impl Lane {
         if is_rejected_end && run.report.is_skipped(&self.window_name()) {
             return Ok(within(limit, target.discard_window(&shard.key)).await);
         }
-        Ok(within(limit, target.send(&batch)).await)
+        Ok(run.loudly(within(limit, target.send(&batch))).await)
     }
 
     /// Stores which records the target is about to get, if a later worker has to send exactly these again.
@@ -346,18 +399,23 @@ impl Lane {
                 let lasts = lasts.filter_map(<[UserRecord]>::last);
                 let mut ends = BTreeMap::new();
                 ends.extend(lasts.map(|it| (it.shard.to_string(), it.checkpoint())));
-                journal.ledger().set_plan(Some(Plan {
+                let plan = Plan {
                     name: name.clone(),
                     ends,
                     paths: (*origin != Origin::ResumedFromOldPaths).then_some(Plan::PATHS),
-                }));
+                    records: matches!(origin, Origin::New | Origin::Resumed)
+                        .then_some(records.len()),
+                };
+                while !journal.store_plan(&plan).await? {
+                    self.run.tasks.unless_stopped(sleep(TURN_INTERVAL)).await?;
+                }
             }
         }
         journal.flush().await
     }
 
     fn close_plan(&mut self) {
-        if self.run.writes_files() && matches!(self.output, Output::Target) {
+        if self.writes_files() {
             self.files = None;
             self.run.journal.ledger().set_plan(None);
         }
@@ -393,7 +451,7 @@ async fn transform_batch(
     let (mut changed, mut answer) = (Vec::new(), Ok(()));
     for (offset, record) in batch.records.iter().enumerate() {
         let missing = || Transformed::Failed("the function returned no result".to_owned());
-        let pieces = match results.next().unwrap_or_else(missing) {
+        let mut pieces = match results.next().unwrap_or_else(missing) {
             Transformed::Data(data) => feeder.run.intake.split_transformed(record, data),
             Transformed::Dropped => Vec::new(),
             Transformed::Failed(reason) => {
@@ -401,6 +459,7 @@ async fn transform_batch(
                 break;
             }
         };
+        feeder.renumber(record, &mut pieces);
         if pieces.len() != 1 {
             feeder.run.journal.ledger().replace(record, pieces.len());
         }

@@ -183,7 +183,7 @@ impl Ledger {
         }
     }
 
-    /// Notes that a lane has given up `record`, and has no record before it left.
+    /// Notes that a lane has dead-lettered `record`, and has no record before it left.
     pub(super) fn passed(&mut self, lane: usize, record: &UserRecord) {
         let done = Some(record.checkpoint());
         self.change(&record.shard, |shard| shard.lanes[lane].done = done);
@@ -194,6 +194,30 @@ impl Ledger {
         let known = self.shards.get(shard);
         if known.is_some_and(|known| known.lanes[lane].sending != end) {
             self.change(shard, |shard| shard.lanes[lane].sending = end);
+        }
+    }
+
+    /// Takes the stored plan of this worker's shards. Returns it if it `is_current`, and removes it otherwise.
+    pub(super) fn take_over(&mut self, plan: Option<Plan>, is_current: bool) -> Option<Plan> {
+        self.plan = (plan.clone(), None);
+        let plan = plan.filter(|_| is_current);
+        self.set_plan(plan.clone());
+        plan
+    }
+
+    pub(super) fn has_plan(&self) -> bool {
+        self.plan.0.is_some()
+    }
+
+    /// Marks a user record as the last one of its record if those behind it are dropped or dead-lettered.
+    pub(super) fn mark_last(&self, records: &mut [UserRecord]) {
+        for of_record in records.chunk_by_mut(|a, b| a.is_followed_by(b)) {
+            let count = of_record.len();
+            if let Some(last) = of_record.last_mut().filter(|it| !it.is_last) {
+                let shard = self.shards.get(&last.shard);
+                last.is_last =
+                    shard.is_some_and(|it| it.progress.left(&last.sequence_number) == count);
+            }
         }
     }
 

@@ -43,6 +43,14 @@ impl Progress {
 
     /// Replaces one user record of a record by `count` others. With 0, that user record is finished.
     pub(super) fn replace(&mut self, sequence_number: &Text, count: usize) {
+        // The usual case needs no search.
+        if let Some(first) = self.unfinished.first_entry()
+            && (count, first.get().user_records) == (0, 1)
+            && first.key() == sequence_number
+        {
+            first.remove();
+            return;
+        }
         let Some(record) = self.unfinished.get_mut(sequence_number) else {
             return;
         };
@@ -58,6 +66,12 @@ impl Progress {
             Some((_, first)) => first.previous.as_ref(),
             None => self.last.as_ref(),
         }
+    }
+
+    /// The number of unfinished user records of a record.
+    pub(super) fn left(&self, sequence_number: &Text) -> usize {
+        let record = self.unfinished.get(sequence_number);
+        record.map_or(0, |it| it.user_records)
     }
 
     pub(super) fn is_finished(&self) -> bool {

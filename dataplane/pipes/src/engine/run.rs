@@ -1,6 +1,7 @@
 //! What the tasks of a pipe share from its start until it stops or fails.
 
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -31,6 +32,10 @@ use crate::targets::{Capabilities, Confirmation, DeliveryError};
 /// How long the destination may take for each started MiB of a dead letter.
 const DEAD_LETTER_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// A batch that takes longer is reported.
+const SEND_QUIET: Duration = Duration::from_secs(10);
+const FILES_QUIET: Duration = Duration::from_mins(1);
+
 /// Why work ends before all records are finished.
 #[derive(Debug)]
 pub(super) enum Stop {
@@ -38,6 +43,8 @@ pub(super) enum Stop {
     Stopped,
     /// Another worker has the pipe, or it was moved.
     LeaseLost,
+    /// The shards are about to get other workers.
+    Reassigned,
     /// The pipe has to read its positions again.
     Superseded,
     /// The text says what to do.
@@ -152,6 +159,12 @@ impl Run {
         self.capabilities.confirmation == Confirmation::Files
     }
 
+    /// Whether the end of a batch is a checkpoint that release 743f1a3 reads too. It understands none inside a record.
+    pub(super) fn stores_ends(&self) -> bool {
+        let confirmation = self.capabilities.confirmation;
+        matches!(confirmation, Confirmation::Files | Confirmation::Checkpoint) && !self.is_replay
+    }
+
     pub(super) fn calls_function(&self) -> bool {
         matches!(self.pipe().target, Spec::Function(_))
     }
@@ -167,7 +180,8 @@ impl Run {
     /// The policy for what the target rejects.
     pub(super) fn policy(&self) -> Policy {
         let mut policy = self.transform_policy();
-        policy.retry.bisect |= self.writes_files();
+        // As in AWS Lambda, a batch that is not bisected fails as a whole.
+        policy.retry.bisect = self.pipe().retry.bisect || !self.calls_function();
         policy.is_final_at_once = self.writes_files();
         policy.expires_unsent = self.calls_function();
         policy
@@ -175,6 +189,7 @@ impl Run {
 
     pub(super) fn transform_policy(&self) -> Policy {
         let mut retry = self.pipe().retry;
+        retry.bisect = true;
         if self.is_replay {
             retry.attempts_max = Some(retry.attempts_max.unwrap_or(0));
             retry.age_max = None;
@@ -204,6 +219,28 @@ impl Run {
     pub(super) async fn pause(&self, backoff: &mut Backoff) -> Result<(), Stop> {
         let pause = backoff.next(fastrand::u8(..));
         self.tasks.unless_stopped(sleep(pause)).await
+    }
+
+    /// Reports a target that takes long for a batch, as one that waits for a lock does. A function has its own timeout.
+    pub(super) async fn loudly<T>(&self, sending: impl Future<Output = T>) -> T {
+        let mut sending = pin!(sending);
+        let quiet = if self.writes_files() {
+            FILES_QUIET
+        } else {
+            SEND_QUIET
+        };
+        if self.calls_function() {
+            return sending.await;
+        }
+        if let Ok(answer) = timeout(quiet, &mut sending).await {
+            return answer;
+        }
+        let place = self.report.new_place();
+        let problem = format!("a batch takes more than {} s", quiet.as_secs());
+        self.report.trouble(place, Cause::Target, &problem);
+        let answer = sending.await;
+        self.report.clear(place);
+        answer
     }
 
     /// Reports an error that is not about a record, and waits before the next call.

@@ -69,6 +69,7 @@ export type Pipe = {
   Rate: string | null;
   LastError: string | null;
   Blocked: Blocked | null;
+  Unmapped: string | null;
 };
 
 export type Limits = { WriteBytes: number | null; WriteRecords: number | null; ReadBytes: number | null };

@@ -33,6 +33,7 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
           pipe {isWithStream && <a href={to('streams', pipe.StreamName)}>{pipe.StreamName}</a>} → {pipe.Target}
           {isWell && `, ${shorten(state)}`}
           {isWell && hasRate && ` ${pipe.Rate}`}
+          {pipe.Unmapped && `; ${shorten(pipe.Unmapped)}`}
         </>
       }
       lag={pipe.Lag}

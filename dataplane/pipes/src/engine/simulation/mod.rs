@@ -1,10 +1,11 @@
 //! Runs real workers against a simulated stream, state and target, in paused time. A seed decides everything.
 //!
-//! For two minutes, workers are killed, stopped and cut off; requests are lost, come late or hang; answers are lost;
+//! Three workers share the pipe. For two minutes, they are killed, stopped and cut off; requests are lost, come late or hang; answers are lost;
 //! subscriptions go silent; the target is down; the database fails over; shards split and merge. Then the faults end.
 //!
 //! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
 
+mod stories;
 mod targets;
 mod world;
 
@@ -35,7 +36,7 @@ const AGGREGATE: &[u8] = b"\xf3\x89\x9a\xc2\
     \x1a\x04\x08\x00\x1a\x00\x1a\x04\x08\x00\x1a\x00\x1a\x04\x08\x00\x1a\x00\
     \xfa\x06\x91\x4a\x00\xeb\x22\xeb\xf2\x41\xee\xed\x23\x8e\x7a\xf4";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Function,
     Windows,
@@ -51,6 +52,8 @@ struct Scenario {
     /// Whether the target says which records it rejects.
     names_records: bool,
     fails_over: bool,
+    /// Whether some workers have another group, or report no feature level.
+    is_mixed: bool,
 }
 
 impl Scenario {
@@ -67,6 +70,7 @@ impl Scenario {
             transforms: !matches!(kind, Kind::Function | Kind::Windows) && chance(400),
             names_records: fastrand::bool(),
             fails_over: kind == Kind::Database && chance(400),
+            is_mixed: chance(200),
         }
     }
 
@@ -82,14 +86,23 @@ impl Scenario {
             Kind::Files => json!({ "s3": { "bucket": "records", "format": "Parquet" } }),
         };
         let is_parallel = matches!(self.kind, Kind::Function | Kind::Http);
-        let window = ["1ms", "300ms", "3s"][fastrand::usize(..3)];
+        let (window, records) = if self.kind == Kind::Files && chance(600) {
+            // Full files, so that the pipe is spread.
+            ("3s", fastrand::u32(2..5))
+        } else {
+            (
+                ["1ms", "300ms", "3s"][fastrand::usize(..3)],
+                fastrand::u32(2..40),
+            )
+        };
+        let bisect = matches!(self.kind, Kind::Function | Kind::Windows) || fastrand::bool();
         let mut spec = json!({
             "stream": "s",
             "to": to,
             "filter": [{ "data": { "fate": [{ "anything-but": "Filtered" }] } }],
             "parallelism": if is_parallel { fastrand::u32(1..=3) } else { 1 },
-            "batch": { "records": fastrand::u32(2..40), "window": window },
-            "retry": { "attempts": fastrand::u32(..3) },
+            "batch": { "records": records, "window": window },
+            "retry": { "attempts": fastrand::u32(..3), "bisect": bisect },
         });
         if self.transforms {
             spec["transform"] = json!({});
@@ -120,6 +133,8 @@ impl Scenario {
 
 struct Process {
     id: String,
+    /// Whether it has the usual group and a feature level.
+    is_usual: bool,
     stop: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -133,22 +148,54 @@ struct Simulation {
 }
 
 impl Simulation {
+    fn new(scenario: Scenario) -> Self {
+        Self {
+            world: World::new(scenario),
+            pipes: watch::channel(vec![scenario.pipe()]).0,
+            workers: Vec::new(),
+            started: 0,
+            put: Vec::new(),
+        }
+    }
+
     fn start_worker(&mut self) {
+        let is_mixed = self.world.scenario.is_mixed && self.world.facts().has_faults;
+        let group = if is_mixed && chance(300) {
+            "other"
+        } else {
+            "g"
+        };
+        self.start_worker_with(group, is_mixed && chance(300), self.pipes.subscribe());
+    }
+
+    fn start_worker_with(
+        &mut self,
+        group: &str,
+        is_old: bool,
+        pipes: watch::Receiver<Vec<Arc<ConfiguredPipe>>>,
+    ) {
         self.started += 1;
         let id = format!("w{}", self.started);
         let link = Arc::new(Link {
             world: Arc::clone(&self.world),
             worker: id.clone(),
+            is_old,
         });
         let state = PipeState {
             store: link.clone(),
         };
-        let names = (format!("g{}", fastrand::u32(..2)), id.clone());
+        let names = (group.to_owned(), id.clone());
         let budget = Budget::new(if fastrand::bool() { 1 << 30 } else { 2_000 });
-        let worker = Worker::with(names, self.pipes.subscribe(), state, link, budget);
+        let worker = Worker::with(names, pipes, state, link, budget);
         let stop = CancellationToken::new();
         let task = tokio::spawn(worker.run(stop.clone()));
-        self.workers.push(Process { id, stop, task });
+        let is_usual = group == "g" && !is_old;
+        self.workers.push(Process {
+            id,
+            is_usual,
+            stop,
+            task,
+        });
     }
 
     fn restart_workers(&mut self) {
@@ -178,11 +225,10 @@ impl Simulation {
 
     fn fault(&mut self) {
         let (world, until) = (Arc::clone(&self.world), Instant::now() + up_to(25_000));
-        let owner = world.facts().state.get("lease/p").cloned();
-        let owner = owner.unwrap_or_default()["owner"].take();
-        let mut workers = self.workers.iter();
-        let index = workers.position(|it| owner == *it.id).unwrap_or(0);
-        match fastrand::u32(..10) {
+        let index = fastrand::usize(..self.workers.len());
+        match fastrand::u32(..12) {
+            10 if self.workers.len() < 4 => self.start_worker(),
+            11 if self.workers.len() > 1 => self.workers.remove(index).stop.cancel(),
             0 | 1 => {
                 self.workers.remove(index).task.abort();
                 self.start_worker();
@@ -206,9 +252,8 @@ impl Simulation {
     }
 
     async fn run(&mut self) -> Result<(), String> {
-        self.start_worker();
-        self.start_worker();
         self.world.facts().has_faults = true;
+        (0..3).for_each(|_| self.start_worker());
         let end = Instant::now() + FAULT_TIME;
         while Instant::now() < end {
             sleep(up_to(400)).await;
@@ -218,21 +263,24 @@ impl Simulation {
             }
         }
         self.world.facts().has_faults = false;
-        if self.world.scenario.fails_over {
-            // A shard without new records notices a failover only at the next start.
-            self.restart_workers();
+        let others: Vec<_> = self.workers.extract_if(.., |it| !it.is_usual).collect();
+        for worker in others {
+            worker.stop.cancel();
+            self.start_worker();
         }
         self.settle(Self::check_records).await?;
         for key in 0..KEYS {
             self.put_record(key, Some(Fate::Filtered));
         }
         self.settle(Self::check_positions).await?;
+        self.settle(Self::check_layout).await?;
         for shard in &mut self.world.facts().shards {
             shard.has_expired = shard.is_closed;
         }
         self.restart_workers();
         self.settle(Self::check_leftovers).await?;
         self.check_records()?;
+        self.check_ends()?;
         self.check_order()
     }
 
@@ -303,6 +351,61 @@ impl Simulation {
         Ok(())
     }
 
+    /// A batch ends inside a record only if the target rejects a user record of it.
+    fn check_ends(&self) -> Result<(), String> {
+        let scenario = self.world.scenario;
+        let stores_ends = matches!(scenario.kind, Kind::Database | Kind::Files);
+        if !stores_ends || scenario.transforms || !scenario.names_records {
+            return Ok(());
+        }
+        for write in &self.world.facts().received.writes {
+            let last = write.documents.last().map_or(0, |it| it.id as usize / 2);
+            let mut behind = self.put[last..].iter().take(3);
+            if write.end.as_ref().is_some_and(|it| it.within.is_some())
+                && !behind.any(|it| it.fate == Fate::FailsSend)
+            {
+                return Err(format!("a batch ends at {:?}", write.end));
+            }
+        }
+        Ok(())
+    }
+
+    fn entry(&self, key: &str) -> Value {
+        let stored = self.world.facts().state.get(key).cloned();
+        stored.unwrap_or_default()
+    }
+
+    /// The pipe says that it runs, and its open shards are spread evenly. An idle file pipe has one worker.
+    fn check_layout(&self) -> Result<(), String> {
+        let (health, layout) = (self.entry("health/p"), self.entry("layout/p"));
+        let facts = self.world.facts();
+        let is_open = |number: &&Value| {
+            let index = number.as_u64().and_then(|it| usize::try_from(it).ok());
+            !facts.shards[index.expect("a number")].is_closed
+        };
+        let shares = layout["shares"].as_array().into_iter().flatten();
+        let counts = shares.map(|it| {
+            it["shards"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(is_open)
+                .count()
+        });
+        let counts: Vec<usize> = counts.collect();
+        let open = facts.shards.iter().filter(|it| !it.is_closed).count();
+        let workers = match self.world.scenario.kind {
+            Kind::Files => 1,
+            _ => open.min(self.workers.len()),
+        };
+        let is_even = counts
+            .iter()
+            .all(|it| (open / workers..=open.div_ceil(workers)).contains(it));
+        let is_right = health["state"] == "running" && counts.len().max(1) == workers && is_even;
+        let problem = || format!("{open} shards on {workers} workers: {health} {layout}");
+        is_right.then_some(()).ok_or_else(problem)
+    }
+
     /// The pipe has no lag.
     fn check_positions(&self) -> Result<(), String> {
         let facts = self.world.facts();
@@ -333,6 +436,8 @@ impl Simulation {
         };
         let open = facts.shards.iter().filter(|it| !it.is_closed).count();
         let is_clean = count("worker/") == self.workers.len()
+            && count("level/") == self.workers.len()
+            && count("share/") < self.workers.len()
             && count("position/") == open
             && count("window/") <= open
             && count("file/") == 0;
@@ -341,23 +446,22 @@ impl Simulation {
     }
 }
 
-/// Returns what was delivered.
-fn simulate(seed: u64) -> Result<Vec<u32>, String> {
+fn in_paused_time<T>(seed: u64, run: impl Future<Output = T>) -> T {
     fastrand::seed(seed);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build();
-    runtime.expect("a runtime").block_on(async {
+    runtime.expect("a runtime").block_on(run)
+}
+
+/// Returns what was delivered, and the kind of the pipe if it was spread.
+fn simulate(seed: u64) -> Result<(Vec<u32>, Option<Kind>), String> {
+    in_paused_time(seed, async {
         let scenario = Scenario::of(seed);
-        let mut simulation = Simulation {
-            world: World::new(scenario),
-            pipes: watch::channel(vec![scenario.pipe()]).0,
-            workers: Vec::new(),
-            started: 0,
-            put: Vec::new(),
-        };
+        let mut simulation = Simulation::new(scenario);
         let result = simulation.run().await;
-        let result = result.map_err(|problem| format!("seed {seed}, {scenario:?}: {problem}"));
-        result.map(|()| simulation.delivered())
+        result.map_err(|problem| format!("seed {seed}, {scenario:?}: {problem}"))?;
+        let was_spread = !simulation.world.facts().members.is_empty();
+        Ok((simulation.delivered(), was_spread.then_some(scenario.kind)))
     })
 }
 
@@ -368,9 +472,14 @@ fn every_record_arrives_despite_faults() {
     let seeds = std::env::var("PIPE_SEEDS").unwrap_or_else(|_| default.to_owned());
     let (first, last) = seeds.split_once("..").unwrap_or((&seeds, &seeds));
     let [first, last] = [first, last].map(|it| it.parse::<u64>().expect("FIRST..LAST"));
-    let failures = (first..=last).filter_map(|seed| simulate(seed).err());
-    let failures: Vec<String> = failures.take(10).collect();
+    let mut spread = BTreeSet::new();
+    let results = (first..=last).map(|seed| simulate(seed).map(|(_, kind)| spread.extend(kind)));
+    let failures: Vec<String> = results.filter_map(Result::err).take(10).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(
+        last - first < 99 || spread.len() == 5,
+        "only {spread:?} were spread"
+    );
 }
 
 #[test]

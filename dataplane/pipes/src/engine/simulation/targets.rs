@@ -63,7 +63,7 @@ pub(super) struct Received {
 pub(super) struct Write {
     /// By which the target knows a repeated request, or the shard in a database.
     name: String,
-    end: Option<Checkpoint>,
+    pub(super) end: Option<Checkpoint>,
     pub(super) documents: Vec<Document>,
 }
 
@@ -247,6 +247,17 @@ impl Target for Simulated {
         }
         self.shards().insert(shard_key.to_owned(), state.clone());
         Ok(state.checkpoint)
+    }
+
+    async fn has_lost(&self) -> Result<bool, DeliveryError> {
+        if self.world.scenario.kind != Kind::Database {
+            return Ok(false);
+        }
+        let known = self.shards().clone();
+        let asking = self.call(move |received| {
+            (known.iter()).any(|(key, it)| received.checkpoint(key) < it.checkpoint)
+        });
+        asking.await
     }
 
     fn window_of(&self, record: &UserRecord) -> Option<Range<i64>> {

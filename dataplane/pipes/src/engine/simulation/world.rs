@@ -1,6 +1,6 @@
 //! Everything outside the workers: a stream, the replicated state, and a network that fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -49,6 +49,8 @@ pub(super) struct Facts {
     /// Until when a worker does not reach the server. It still reaches the target.
     pub(super) cut_off: BTreeMap<String, Instant>,
     pub(super) target_down: Option<Instant>,
+    /// The workers that have stored a position for a share.
+    pub(super) members: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
@@ -80,8 +82,9 @@ pub(super) fn up_to(millis: u64) -> Duration {
 impl World {
     pub(super) fn new(scenario: Scenario) -> Arc<Self> {
         let mut facts = Facts::default();
-        facts.add_shard(0..KEYS / 2, Vec::new());
-        facts.add_shard(KEYS / 2..KEYS, Vec::new());
+        for first in (0..KEYS).step_by(3) {
+            facts.add_shard(first..first + 3, Vec::new());
+        }
         Arc::new(Self {
             scenario,
             started: Instant::now(),
@@ -231,6 +234,8 @@ fn ordinal(position: &Position) -> usize {
 pub(super) struct Link {
     pub(super) world: Arc<World>,
     pub(super) worker: String,
+    /// Whether it reports no feature level.
+    pub(super) is_old: bool,
 }
 
 impl Link {
@@ -281,9 +286,9 @@ fn no_answer() -> CallError {
 impl StateStore for Link {
     async fn list(&self, prefixes: Vec<String>) -> Result<PipeEntries, CallError> {
         let list = move |facts: &mut Facts| {
-            let mut entries = facts.state.clone();
-            entries.retain(|key, _| prefixes.iter().any(|prefix| key.starts_with(prefix)));
-            entries
+            let entries = facts.state.iter();
+            let entries = entries.filter(|(key, _)| prefixes.iter().any(|it| key.starts_with(it)));
+            entries.map(|(key, it)| (key.clone(), it.clone())).collect()
         };
         self.call(list).await
     }
@@ -291,12 +296,18 @@ impl StateStore for Link {
     async fn write(
         &self,
         conditions: PipeEntries,
-        entries: PipeEntries,
+        mut entries: PipeEntries,
     ) -> Result<bool, CallError> {
-        let write = move |Facts { state, .. }: &mut Facts| {
+        entries.retain(|key, it| !self.is_old || !key.starts_with("level/") || it.is_null());
+        let has = |prefix| entries.keys().any(|key| key.starts_with(prefix));
+        let is_member =
+            has("position/") && conditions.keys().any(|it| it.starts_with("revision/p/"));
+        let member = is_member.then(|| self.worker.clone());
+        let write = move |Facts { state, members, .. }: &mut Facts| {
             let mut conditions = conditions.iter();
             let holds = conditions.all(|(key, it)| state.get(key).unwrap_or(&Value::Null) == it);
             if holds {
+                members.extend(member);
                 state.extend(entries);
                 state.retain(|_, value| !value.is_null());
             }
@@ -333,6 +344,15 @@ impl Services for Link {
         let events = unfold(start, |(link, shard, mut next)| async move {
             let event = link.next_event(shard, &mut next).await;
             Some((event, (link, shard, next)))
+        });
+        // As with the real server, only large events are announced.
+        let events = events.flat_map(|event| {
+            let bytes = match &event {
+                Ok(ShardEvent::Records(records)) if records.len() > 1 => Some(records.len() * 200),
+                _ => None,
+            };
+            let announced = bytes.map(|bytes| Ok(ShardEvent::Announced { bytes }));
+            futures_util::stream::iter(announced.into_iter().chain([event]))
         });
         events.boxed()
     }

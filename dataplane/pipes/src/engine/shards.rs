@@ -1,0 +1,335 @@
+//! Starts the shards that this worker has of a pipe, through splits and merges.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_client::{Position, StreamStart, select_shards};
+use anabranch_consumers::PIPE_POSITIONS;
+use anabranch_wire::Text;
+use anabranch_wire::pipe_state::{PipeLease, WINDOWS};
+use anabranch_wire::shapes::Shard;
+use serde_json::Value;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep};
+
+use super::lane::ShardHandle;
+use super::ledger::{InTarget, Resume};
+use super::route::{FileLane, Route};
+use super::run::{Run, Stop, within};
+use super::shard_order::{ShardOrder, Survey, has_expired};
+use super::shard_task::ShardTask;
+use crate::spread::{Layout, open_shards};
+use crate::state::PipeState;
+use crate::stored::{AT_TIMESTAMP, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON};
+
+/// How often the positions of expired shards are removed.
+const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
+/// How often the positions are read while a shard waits for a parent on another worker.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a target may take to open, and to say what it has.
+pub(super) const OPEN_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// The place of this worker in the layout of a pipe.
+#[derive(Clone, Debug)]
+pub(super) struct Membership {
+    /// The index of its share. The owner has 0.
+    pub(super) share: usize,
+    /// The layout has new shards.
+    pub(super) changed: Arc<Notify>,
+}
+
+pub(super) struct Shards {
+    run: Arc<Run>,
+    state: PipeState,
+    builder: PositionBuilder,
+    lease: PipeLease,
+    /// `None` if this worker has all shards.
+    membership: Option<Membership>,
+    layout: Option<Layout>,
+    start: StreamStart,
+    order: ShardOrder,
+    /// Finished shards of this worker that have a position.
+    prunable: BTreeSet<String>,
+    /// Whether a shard may become ready without a signal.
+    polls: bool,
+    files: Option<FileLane>,
+    ended: (mpsc::UnboundedSender<Text>, mpsc::UnboundedReceiver<Text>),
+}
+
+/// A shard whose position is known.
+struct Ready {
+    shard: ShardHandle,
+    resume: Resume,
+    position: Position,
+}
+
+impl Shards {
+    pub(super) fn new(
+        run: Arc<Run>,
+        state: PipeState,
+        builder: PositionBuilder,
+        (lease, start): (PipeLease, Position),
+        membership: Option<Membership>,
+    ) -> Self {
+        Self {
+            start: StreamStart::new(&run.pipe().stream, start),
+            run,
+            state,
+            builder,
+            lease,
+            membership,
+            layout: None,
+            order: ShardOrder::default(),
+            prunable: BTreeSet::new(),
+            polls: false,
+            files: None,
+            ended: mpsc::unbounded_channel(),
+        }
+    }
+
+    /// Continues where the last workers have stopped.
+    pub(super) async fn resume(&mut self) -> Result<(), Stop> {
+        let progress = self.state.progress(&self.builder.pipe).await?;
+        let listed = self.list().await?;
+        let has_positions = !progress.positions.is_empty();
+        let stored = self.without_leftovers(progress.positions, &listed);
+        let is_current = self.run.writes_files() && !(has_positions && stored.is_empty());
+        // All shards of a plan are with one worker.
+        let plan = (progress.plan).filter(|it| it.ends.keys().all(|shard| self.is_mine(shard)));
+        let plan = self.run.journal.ledger().take_over(plan, is_current);
+        // No shard starts until the positions of all were read.
+        let ready = self.prepare(&listed, stored, plan.as_ref()).await?;
+        if self.is_newer_than(&listed) {
+            let problem = "the stream does not list its newest shards yet";
+            return Err(Stop::Problem(problem.to_owned()));
+        }
+        // The records of other shards have expired.
+        let plan = plan.map(|mut plan| {
+            (plan.ends).retain(|shard, _| ready.iter().any(|it| it.shard.id == shard.as_str()));
+            plan
+        });
+        // From now on, the pipe is a consumer with a lag.
+        self.run.journal.flush().await?;
+        self.files = FileLane::start(&self.run, plan);
+        self.read(ready);
+        Ok(())
+    }
+
+    /// Starts the children of the shards that end.
+    pub(super) async fn follow(mut self) -> Result<(), Stop> {
+        let changed = self.membership.as_ref().map(|it| Arc::clone(&it.changed));
+        let changed = changed.unwrap_or_default();
+        let mut pruned = Instant::now();
+        loop {
+            let mut ended = Vec::new();
+            let pause = if self.polls {
+                POLL_INTERVAL
+            } else {
+                PRUNE_INTERVAL
+            };
+            let is_due = tokio::select! {
+                biased;
+                _ = self.ended.1.recv_many(&mut ended, usize::MAX) => true,
+                () = changed.notified() => true,
+                () = sleep(pause) => self.polls,
+            };
+            self.end(&ended).await?;
+            if is_due {
+                let listed = self.list().await?;
+                let progress = self.state.progress(&self.builder.pipe).await?;
+                let positions = progress.positions.into_iter();
+                let stored = positions.filter_map(|it| Some((self.shard_of(&it)?, it)));
+                let stored = stored.collect();
+                let ready = self.prepare(&listed, stored, None).await?;
+                self.read(ready);
+            }
+            if pruned.elapsed() >= PRUNE_INTERVAL {
+                pruned = Instant::now();
+                // It is tried again later.
+                let listing = self.run.services.shards(&self.run.pipe().stream);
+                let listed = listing.await.unwrap_or_default();
+                let expired = self.prunable.extract_if(.., |it| has_expired(it, &listed));
+                for shard in expired.collect::<Vec<_>>() {
+                    self.remove(&self.builder.key(&shard));
+                }
+            }
+        }
+    }
+
+    async fn end(&mut self, shards: &[Text]) -> Result<(), Stop> {
+        for shard in shards {
+            if !self.run.journal.ledger().end(shard) {
+                let problem = format!("{shard} has ended with unfinished records");
+                return Err(Stop::Problem(problem));
+            }
+            self.order.finish(shard);
+            self.prunable.insert(shard.to_string());
+        }
+        // Before their children, whose lag counts only from here on.
+        self.run.journal.flush().await
+    }
+
+    /// Lists the shards, and gives each a worker.
+    async fn list(&mut self) -> Result<Vec<Shard>, Stop> {
+        let listed = self.run.services.shards(&self.run.pipe().stream).await?;
+        let mut counts = vec![open_shards(&listed).len()];
+        if self.membership.is_some() {
+            let PositionBuilder { pipe, stream, .. } = &self.builder;
+            let layout = self.state.extend_layout(pipe, &self.lease, stream, &listed);
+            let layout = self.layout.insert(layout.await?.ok_or(Stop::Reassigned)?);
+            counts = layout.open_shards(&listed);
+        }
+        self.run.report.listed(counts, self.run.writes_files());
+        Ok(listed)
+    }
+
+    /// A shard that had expired before any worker got it is the owner's to clean up.
+    fn is_mine(&self, shard: &str) -> bool {
+        let spread = self.membership.as_ref().zip(self.layout.as_ref());
+        spread.is_none_or(|(me, layout)| layout.share_of_shard(shard).unwrap_or(0) == me.share)
+    }
+
+    fn is_newer_than(&self, listed: &[Shard]) -> bool {
+        let layout = self.layout.as_ref();
+        self.order.is_newer_than(listed) || layout.is_some_and(|it| it.is_newer_than(listed))
+    }
+
+    /// `None` if the position is one in another stream.
+    fn shard_of(&self, position: &StoredPosition) -> Option<String> {
+        let (stream, shard) = position.position.key.rsplit_once(':')?;
+        (stream == self.builder.stream).then(|| shard.to_owned())
+    }
+
+    /// Keeps the positions in this stream, and removes those of expired shards and of deleted streams with its name.
+    fn without_leftovers(
+        &self,
+        positions: Vec<StoredPosition>,
+        listed: &[Shard],
+    ) -> BTreeMap<String, StoredPosition> {
+        let without_time = |stream: &str| stream.rsplit_once(':').map(|it| it.0.to_owned());
+        let name = without_time(&self.builder.stream);
+        let mut stored = BTreeMap::new();
+        for position in positions {
+            let key = position.position.key.clone();
+            let (stream, shard) = key.rsplit_once(':').unwrap_or_default();
+            let is_mine = self.is_mine(shard);
+            if stream == self.builder.stream && !(is_mine && has_expired(shard, listed)) {
+                stored.insert(shard.to_owned(), position);
+            } else if is_mine && without_time(stream) == name {
+                self.remove(&key);
+            }
+        }
+        stored
+    }
+
+    /// Removes the entries for the shard with this lease key.
+    fn remove(&self, key: &str) {
+        let (pipe, generation) = (&self.builder.pipe, self.lease.generation);
+        let mut ledger = self.run.journal.ledger();
+        ledger.set(format!("{PIPE_POSITIONS}{pipe}/{key}"), Value::Null);
+        ledger.set(format!("{WINDOWS}{pipe}/{key}#{generation}"), Value::Null);
+    }
+
+    /// Finds the shards of this worker that can start, and where they continue.
+    async fn prepare(
+        &mut self,
+        listed: &[Shard],
+        stored: BTreeMap<String, StoredPosition>,
+        plan: Option<&Plan>,
+    ) -> Result<Vec<Ready>, Stop> {
+        let selected = select_shards(self.start.position(), listed).into_iter();
+        let survey = Survey {
+            selected: selected.map(|it| (it.shard_id.clone(), it)).collect(),
+            stored,
+        };
+        let (mut ready, mut is_waiting) = (Vec::new(), false);
+        // Parents come first in the order of IDs.
+        for (id, shard) in &survey.selected {
+            let (is_mine, stored) = (self.is_mine(id), survey.stored.get(id));
+            if self.order.has_started(id) {
+                continue;
+            }
+            // Release 743f1a3 could start a merged shard before a parent. Its files need the same records again.
+            let is_planned = plan.is_some_and(|it| it.paths.is_none() && it.ends.contains_key(id));
+            if !is_planned && !self.order.is_ready(shard, &survey) {
+                is_waiting |= is_mine;
+                continue;
+            }
+            if !is_mine && !stored.is_some_and(StoredPosition::is_ended) {
+                continue;
+            }
+            let shard = ShardHandle {
+                key: format!("{}#{}", self.builder.key(id), self.lease.generation),
+                id: Text::from(id.as_str()),
+                ask: Arc::default(),
+            };
+            let in_target = self.in_target(&shard).await?;
+            let resume = Resume::of(stored, self.run.pipe().parallelism, in_target);
+            if resume.is_ended {
+                self.order.finish(id);
+                self.prunable.extend(is_mine.then(|| id.clone()));
+            } else if is_mine {
+                self.order.start(id);
+                ready.push(self.open(shard, resume, stored).await?);
+            }
+        }
+        self.polls = is_waiting && self.layout.is_some() || self.is_newer_than(listed);
+        Ok(ready)
+    }
+
+    async fn in_target(&self, shard: &ShardHandle) -> Result<Option<InTarget>, Stop> {
+        let Some(target) = self.run.checkpoint_target() else {
+            return Ok(None);
+        };
+        let asking = self.run.outputs.target.checkpoint(&shard.key);
+        let checkpoint = within(OPEN_TIMEOUT, asking).await;
+        let checkpoint = checkpoint.map_err(|error| Stop::Problem(error.to_string()))?;
+        Ok(Some(InTarget { checkpoint, target }))
+    }
+
+    async fn open(
+        &self,
+        shard: ShardHandle,
+        resume: Resume,
+        stored: Option<&StoredPosition>,
+    ) -> Result<Ready, Stop> {
+        let position = match resume.floor() {
+            Some(floor) if floor.within.is_some() => {
+                Position::At(floor.sequence_number.to_string())
+            }
+            Some(floor) => Position::After(floor.sequence_number.to_string()),
+            None => self.run.services.start_in(&self.start, &shard.id).await?,
+        };
+        let start = match self.start.position() {
+            Position::TrimHorizon => TRIM_HORIZON,
+            _ => AT_TIMESTAMP,
+        };
+        (self.run.journal.ledger()).open(&shard.id, start, resume.clone(), stored);
+        Ok(Ready {
+            shard,
+            resume,
+            position,
+        })
+    }
+
+    fn read(&self, ready: Vec<Ready>) {
+        let run = &self.run;
+        for ready in ready {
+            let files = self.files.as_ref();
+            let id = ready.shard.id.clone();
+            let task = ShardTask {
+                route: Route::start(run, &ready.shard, ready.resume.lanes, files, true),
+                run: Arc::clone(run),
+                shard: ready.shard,
+                position: ready.position,
+                place: run.report.new_place(),
+            };
+            let ended = self.ended.0.clone();
+            run.tasks.spawn(async move {
+                task.run().await?;
+                ended.send(id).map_err(|_| Stop::Stopped)
+            });
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! What the workers of a pipe do without faults, when users and upgrades change things.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::targets::Fate;
+use super::world::KEYS;
+use super::{Kind, Scenario, Simulation, in_paused_time};
+use crate::configured::ConfiguredPipe;
+
+fn simulation(kind: Kind) -> Simulation {
+    Simulation::new(Scenario {
+        kind,
+        transforms: false,
+        names_records: true,
+        fails_over: false,
+        is_mixed: false,
+    })
+}
+
+impl Simulation {
+    /// Puts records of all keys for some time.
+    async fn put_for(&mut self, seconds: u32) {
+        for key in 0..seconds * 10 {
+            self.put_record(key % KEYS, Some(Fate::Good));
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    fn changed(&self, change: impl FnOnce(&mut ConfiguredPipe)) -> Vec<Arc<ConfiguredPipe>> {
+        let mut pipe = ConfiguredPipe::clone(&self.pipes.borrow()[0]);
+        change(&mut pipe);
+        vec![Arc::new(pipe)]
+    }
+
+    async fn stop_workers(&mut self) {
+        for worker in std::mem::take(&mut self.workers) {
+            worker.stop.cancel();
+            worker.task.await.expect("no panic");
+        }
+    }
+
+    async fn expect(&self, check: fn(&Self) -> Result<(), String>) {
+        assert_eq!(self.settle(check).await, Ok(()));
+    }
+}
+
+#[test]
+fn a_rolling_restart_and_a_pause_repeat_no_record() {
+    for seed in 1..=5 {
+        in_paused_time(seed, async {
+            let mut simulation = simulation(Kind::Function);
+            (0..3).for_each(|_| simulation.start_worker());
+            for _ in 0..3 {
+                simulation.put_for(20).await;
+                simulation.start_worker();
+                simulation.put_for(seed.try_into().expect("small")).await;
+                simulation.workers.remove(0).stop.cancel();
+            }
+            simulation.expect(Simulation::check_layout).await;
+            (simulation.world.facts().state).insert("paused/p".to_owned(), json!(true));
+            while simulation.entry("health/p")["state"] != "paused" {
+                simulation.put_for(1).await;
+                assert!(simulation.put.len() < 1_000, "not paused");
+            }
+            let (delivered, lease) = (simulation.delivered(), simulation.entry("lease/p"));
+            simulation.put_for(20).await;
+            assert_eq!(simulation.delivered(), delivered);
+            assert_eq!(simulation.entry("lease/p"), lease);
+            simulation.world.facts().state.remove("paused/p");
+            simulation.expect(Simulation::check_records).await;
+            assert_eq!(simulation.delivered().len(), simulation.put.len());
+            assert_eq!(simulation.check_order(), Ok(()));
+        });
+    }
+}
+
+#[test]
+fn a_worker_with_another_manifest_gets_no_shards() {
+    in_paused_time(1, async {
+        let mut simulation = simulation(Kind::Database);
+        let (_sender, other) = watch::channel(simulation.changed(|it| it.pipe.filter.clear()));
+        simulation.start_worker();
+        simulation.start_worker_with("g", false, other);
+        let mut states = Vec::new();
+        for _ in 0..60 {
+            simulation.put_for(1).await;
+            states.push(simulation.entry("health/p")["state"].to_string());
+        }
+        assert!(
+            states
+                .iter()
+                .any(|it| it.contains("starting: waiting for the worker"))
+        );
+        assert_eq!(states[59], "\"running\"");
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(simulation.check_records(), Ok(()));
+        assert!(simulation.world.facts().members.is_empty());
+    });
+}
+
+#[test]
+fn beside_an_old_worker_a_pipe_is_not_spread_and_stores_no_checkpoint_inside_a_record() {
+    in_paused_time(1, async {
+        let mut simulation = simulation(Kind::Database);
+        // The members before a rejected one do not wait for its second attempt.
+        let pipes = simulation.changed(|it| it.pipe.retry.attempts_max = Some(1));
+        simulation.pipes.send_replace(pipes);
+        simulation.start_worker();
+        simulation.start_worker_with("g", true, simulation.pipes.subscribe());
+        sleep(Duration::from_secs(10)).await;
+        for key in 0..1_000 {
+            simulation.put_record(key % KEYS, None);
+        }
+        sleep(Duration::from_mins(1)).await;
+        let is_inside = |simulation: &Simulation| {
+            let writes = &simulation.world.facts().received.writes;
+            (writes.iter()).any(|it| it.end.as_ref().is_some_and(|end| end.within.is_some()))
+        };
+        let state = simulation.entry("health/p")["state"].to_string();
+        assert!(state.contains("when all workers are upgraded"), "{state}");
+        assert!(!is_inside(&simulation) && simulation.entry("layout/p") == Value::Null);
+        simulation.workers.remove(1).stop.cancel();
+        simulation.expect(Simulation::check_records).await;
+        assert!(is_inside(&simulation));
+    });
+}
+
+#[test]
+fn only_a_pipe_that_is_created_again_starts_again() {
+    // After a restore, all UIDs have another scope.
+    for (uid, is_taken_by_old_release, copies) in [
+        ("a/1", false, 1),
+        ("a/2", false, 2),
+        ("b/2", false, 1),
+        ("a/2", true, 1),
+    ] {
+        in_paused_time(1, async {
+            let mut simulation = simulation(Kind::Database);
+            for (uid, is_first) in [("a/1", true), (uid, false)] {
+                let pipes = simulation.changed(|it| it.pipe.uid = Some(uid.to_owned()));
+                simulation.pipes.send_replace(pipes);
+                simulation.start_worker();
+                simulation.put_for(is_first.into()).await;
+                sleep(Duration::from_secs(20)).await;
+                simulation.stop_workers().await;
+                if is_taken_by_old_release {
+                    let state = &mut simulation.world.facts().state;
+                    state.get_mut("lease/p").expect("a lease")["epoch"] = json!(9);
+                }
+            }
+            let expected = simulation.put.len() * copies;
+            assert_eq!(simulation.delivered().len(), expected, "{uid}");
+        });
+    }
+}

@@ -10,7 +10,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 
 use super::{Endpoint, Scheme};
@@ -21,6 +21,19 @@ const IDLE_MAX: usize = 64;
 /// HTTP/2 flow-control window of each stream and of the connection. A whole `GetRecords` response fits, so the server
 /// never waits for a window update.
 const HTTP2_WINDOW_BYTES: u32 = 16 << 20;
+
+/// With [`Buffers::Small`]: what the HTTP library and the kernel receive before the caller asks for it. Linux doubles the latter.
+const SMALL_BUFFER_BYTES: usize = 32 << 10;
+const SMALL_SOCKET_BYTES: u32 = 128 << 10;
+
+/// How much of a response a connection takes while the caller does not read it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Buffers {
+    /// Several MiB.
+    Large,
+    /// For hundreds of subscriptions at a time. Only HTTP/1.1 limits each.
+    Small,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
@@ -48,7 +61,7 @@ pub enum Sender {
 /// Why a request got no response.
 #[derive(Debug)]
 pub enum SendError {
-    Connect(String),
+    Connect(std::io::Error),
     Broken(hyper::Error),
 }
 
@@ -79,8 +92,10 @@ impl Connections {
     pub async fn send(
         &self,
         mut request: Request<Full<Bytes>>,
+        buffers: Buffers,
     ) -> Result<(Response<Incoming>, Sender), SendError> {
-        while let Some(mut sender) = self.take_idle() {
+        let is_pooled = buffers == Buffers::Large || self.protocol == Protocol::Http2;
+        while is_pooled && let Some(mut sender) = self.take_idle() {
             match sender.send(request).await {
                 Ok(response) => return Ok((response, sender)),
                 // The server closed the idle connection. The request was not sent, so another connection can send it.
@@ -88,7 +103,8 @@ impl Connections {
                 Err((error, None)) => return Err(SendError::Broken(error)),
             }
         }
-        let mut sender = self.connect().await?;
+        let buffers = if is_pooled { Buffers::Large } else { buffers };
+        let mut sender = self.connect(buffers).await?;
         match sender.send(request).await {
             Ok(response) => Ok((response, sender)),
             Err((error, _)) => Err(SendError::Broken(error)),
@@ -116,23 +132,26 @@ impl Connections {
         }
     }
 
-    async fn connect(&self) -> Result<Sender, SendError> {
-        let connect_error = |error: std::io::Error| SendError::Connect(error.to_string());
-        let stream = TcpStream::connect((self.endpoint.host(), self.endpoint.port()))
-            .await
-            .map_err(connect_error)?;
+    async fn connect(&self, buffers: Buffers) -> Result<Sender, SendError> {
+        let connect_error = SendError::Connect;
+        let address = (self.endpoint.host(), self.endpoint.port());
+        let stream = match buffers {
+            Buffers::Large => TcpStream::connect(address).await,
+            Buffers::Small => connect_small(address).await,
+        };
+        let stream = stream.map_err(connect_error)?;
         stream.set_nodelay(true).map_err(connect_error)?;
         match (&self.tls, self.endpoint.scheme()) {
             (Some(config), Scheme::Https) => {
                 let name = ServerName::try_from(self.endpoint.host().to_owned())
-                    .map_err(|error| SendError::Connect(error.to_string()))?;
+                    .map_err(|error| SendError::Connect(std::io::Error::other(error)))?;
                 let stream = TlsConnector::from(self.alpn(config))
                     .connect(name, stream)
                     .await
                     .map_err(connect_error)?;
-                self.handshake(stream).await
+                self.handshake(stream, buffers).await
             }
-            _ => self.handshake(stream).await,
+            _ => self.handshake(stream, buffers).await,
         }
     }
 
@@ -145,15 +164,19 @@ impl Connections {
         Arc::new(config)
     }
 
-    async fn handshake<S>(&self, stream: S) -> Result<Sender, SendError>
+    async fn handshake<S>(&self, stream: S, buffers: Buffers) -> Result<Sender, SendError>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let stream = TokioIo::new(stream);
         match self.protocol {
             Protocol::Http1 => {
+                let mut builder = http1::Builder::new();
+                if buffers == Buffers::Small {
+                    builder.max_buf_size(SMALL_BUFFER_BYTES);
+                }
                 let (sender, connection) =
-                    http1::handshake(stream).await.map_err(SendError::Broken)?;
+                    builder.handshake(stream).await.map_err(SendError::Broken)?;
                 // Errors of this task also reach the request that waits for the response.
                 tokio::spawn(connection);
                 Ok(Sender::Http1(sender))
@@ -171,6 +194,27 @@ impl Connections {
             }
         }
     }
+}
+
+/// Tries each address of the host, as [`TcpStream::connect`] does.
+async fn connect_small(host: (&str, u16)) -> std::io::Result<TcpStream> {
+    let mut result = Err(std::io::Error::other("the host has no address"));
+    for address in lookup_host(host).await? {
+        let connecting = async {
+            let socket = if address.is_ipv4() {
+                TcpSocket::new_v4()?
+            } else {
+                TcpSocket::new_v6()?
+            };
+            socket.set_recv_buffer_size(SMALL_SOCKET_BYTES)?;
+            socket.connect(address).await
+        };
+        result = connecting.await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
 }
 
 impl Sender {

@@ -11,6 +11,7 @@
 //! | [`Position`] | Where reading starts: `LATEST`, `TRIM_HORIZON`, a time or a sequence number |
 //! | [`StreamReader`] | Reads a whole stream through splits and merges, by polling or enhanced fan-out |
 //! | [`ShardReader`], [`ReadOrder`] | The same for each shard on its own, for programs that process shards in parallel |
+//! | [`ShardSubscriber`] | One shard through enhanced fan-out, for programs that limit their memory |
 //! | [`Subscription`] | The events of a `SubscribeToShard` call (enhanced fan-out) |
 //!
 //! # Read a stream through splits and merges
@@ -94,7 +95,8 @@ pub use kinesis::{KeyOrder, Kinesis, Operation};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
 pub use stream_reader::{
-    ReadOptions, ShardEvent, ShardReader, StreamEvent, StreamReader, StreamStart, select_shards,
+    ReadOptions, ShardEvent, ShardReader, ShardSubscriber, StreamEvent, StreamReader, StreamStart,
+    select_shards,
 };
 pub use streams::{STATUS_POLL_INTERVAL, list_shards, stream_summary, wait_until_active};
 pub use subscription::{Subscription, SubscriptionEnd};

@@ -15,8 +15,14 @@ use crate::connection::Sender;
 /// The longest accepted frame. An event holds at most as much data as a `GetRecords` response.
 const FRAME_BYTES_MAX: u32 = 32 << 20;
 
+/// The length of a frame, that of its headers, and their checksum.
+const PRELUDE_BYTES: usize = 12;
+
 /// A server sends an event at least every five seconds. After this time without a byte, the connection counts as lost.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
+
+/// Room for what arrives together with the end of a frame.
+const SURPLUS_BYTES: usize = 64 << 10;
 
 /// An open `SubscribeToShard` response.
 #[derive(Debug)]
@@ -24,10 +30,20 @@ pub struct Subscription {
     body: Incoming,
     /// Received bytes that do not form a whole frame yet.
     received: BytesMut,
+    /// The length of that frame, once it was announced.
+    announced: Option<usize>,
     decoder: FrameDecoder,
     codec: Codec,
     /// Kept because dropping it closes the connection.
     _connection: Sender,
+}
+
+/// The next step of a subscription.
+#[derive(Debug)]
+pub(crate) enum Arrival {
+    /// An event of this many bytes has begun to arrive. It takes its memory at the next step.
+    Announced(usize),
+    Event(SubscribeToShardEvent),
 }
 
 /// Why a subscription ended.
@@ -48,6 +64,7 @@ impl Subscription {
         Self {
             body,
             received: BytesMut::new(),
+            announced: None,
             decoder,
             codec,
             _connection: connection,
@@ -57,16 +74,43 @@ impl Subscription {
     /// Waits for the next event.
     pub async fn next(&mut self) -> Result<SubscribeToShardEvent, SubscriptionEnd> {
         loop {
-            let message = self.decoder.decode(&mut self.received);
-            match message.map_err(|error| SubscriptionEnd::Unreadable(error.to_string()))? {
-                Some(message) => {
-                    if let Some(event) = self.decode_event(&message)? {
-                        return Ok(event);
-                    }
-                }
-                None => self.receive().await?,
+            if let Arrival::Event(event) = self.step().await? {
+                return Ok(event);
             }
         }
+    }
+
+    /// An event that arrives in one piece is not announced.
+    pub(crate) async fn step(&mut self) -> Result<Arrival, SubscriptionEnd> {
+        if let Some(bytes) = self.announced {
+            let missing = bytes.saturating_sub(self.received.len());
+            self.received.reserve(missing + SURPLUS_BYTES);
+        }
+        loop {
+            let message = self.decoder.decode(&mut self.received);
+            let message =
+                message.map_err(|error| SubscriptionEnd::Unreadable(error.to_string()))?;
+            if let Some(message) = message {
+                if self.announced.take().is_some() {
+                    // The rest would keep the memory of the whole frame.
+                    self.received = BytesMut::from(&self.received[..]);
+                }
+                if let Some(event) = self.decode_event(&message)? {
+                    return Ok(Arrival::Event(event));
+                }
+            } else if let (None, Some(bytes)) = (self.announced, self.frame_bytes()) {
+                self.announced = Some(bytes);
+                return Ok(Arrival::Announced(bytes));
+            } else {
+                self.receive().await?;
+            }
+        }
+    }
+
+    /// The length of the incomplete frame, if the decoder has checked its prelude.
+    fn frame_bytes(&self) -> Option<usize> {
+        let [a, b, c, d, ..] = *self.received.first_chunk::<PRELUDE_BYTES>()?;
+        usize::try_from(u32::from_be_bytes([a, b, c, d])).ok()
     }
 
     async fn receive(&mut self) -> Result<(), SubscriptionEnd> {

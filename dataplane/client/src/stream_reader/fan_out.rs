@@ -1,13 +1,16 @@
 //! Reads a shard through enhanced fan-out: `SubscribeToShard` pushes the records to a registered consumer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_wire::Action;
-use anabranch_wire::shapes::SubscribeToShardInput;
+use anabranch_wire::shapes::{ChildShard, SubscribeToShardInput};
 
 use super::retry::retrying;
-use super::{Event, ReaderContext};
-use crate::{CallError, Position, Subscription, SubscriptionEnd};
+use super::{Event, ReaderContext, ShardEvent};
+use crate::connection::Buffers;
+use crate::subscription::Arrival;
+use crate::{CallError, Kinesis, Position, Subscription, SubscriptionEnd};
 
 /// The pause before subscribing again. If a consumer subscribes twice to a shard within five seconds, both
 /// subscriptions end with an error.
@@ -16,96 +19,135 @@ const SUBSCRIBE_BACKOFF: Duration = Duration::from_secs(1);
 /// Retries of a subscription that the service refuses because of another one.
 const RETRIES_MAX: u32 = 15;
 
-/// Reads `shard` from `position` to its end. An open shard has no end. Subscribes again when a subscription ends.
+/// Reads one shard, and subscribes again when a subscription ends. It reads nothing ahead and announces large events, so its
+/// caller decides when they take memory.
+#[derive(Debug)]
+pub struct ShardSubscriber {
+    kinesis: Arc<Kinesis>,
+    consumer_arn: String,
+    shard: String,
+    position: Position,
+    /// How long calls are repeated while the server is unavailable.
+    patience: Duration,
+    /// The open subscription, and whether it has had an event.
+    open: Option<(Subscription, bool)>,
+    conflicts: u32,
+    is_at_end: bool,
+    /// Set by the last event of a closed shard.
+    children: Option<Vec<ChildShard>>,
+}
+
+/// Reads `shard` from `position` to its end. An open shard has no end.
 pub(super) async fn read(
     context: &ReaderContext,
     consumer_arn: &str,
     shard: &str,
-    mut position: Position,
+    position: Position,
 ) -> Result<(), CallError> {
-    let mut conflicts = 0;
+    let kinesis = Arc::clone(&context.kinesis);
+    let mut subscriber = ShardSubscriber::new(kinesis, consumer_arn, shard, position);
+    subscriber.patience = context.patience;
     loop {
-        let mut subscription = subscribe(context, consumer_arn, shard, &position).await?;
-        let mut has_events = false;
+        let shard = shard.to_owned();
+        match subscriber.next().await? {
+            ShardEvent::Records(records) => {
+                if !context.send(Event::Records { shard, records }).await {
+                    return Ok(());
+                }
+                let is_caught_up = subscriber.is_at_end && subscriber.children.is_none();
+                if is_caught_up && !context.options.follow {
+                    context.send(Event::CaughtUp).await;
+                    return Ok(());
+                }
+            }
+            ShardEvent::Ended { children } => {
+                context.send(Event::Ended { shard, children }).await;
+                return Ok(());
+            }
+            ShardEvent::Announced { .. } | ShardEvent::CaughtUp => {}
+        }
+    }
+}
+
+impl ShardSubscriber {
+    /// Makes no call yet. An unavailable server is an error of [`Self::next`].
+    pub fn new(kinesis: Arc<Kinesis>, consumer_arn: &str, shard: &str, from: Position) -> Self {
+        Self {
+            kinesis,
+            consumer_arn: consumer_arn.to_owned(),
+            shard: shard.to_owned(),
+            position: from,
+            patience: Duration::ZERO,
+            open: None,
+            conflicts: 0,
+            is_at_end: false,
+            children: None,
+        }
+    }
+
+    /// Waits for the next event. If the connection is lost after an announcement, another one can follow.
+    pub async fn next(&mut self) -> Result<ShardEvent, CallError> {
+        let action = Action::SubscribeToShard.name();
+        if let Some(children) = self.children.clone() {
+            return Ok(ShardEvent::Ended { children });
+        }
         loop {
-            let event = match subscription.next().await {
-                Ok(event) => event,
-                Err(SubscriptionEnd::Closed) => break,
+            let Some((subscription, has_events)) = &mut self.open else {
+                self.open = Some((self.subscribe().await?, false));
+                continue;
+            };
+            match subscription.step().await {
+                Ok(Arrival::Announced(bytes)) => return Ok(ShardEvent::Announced { bytes }),
+                Ok(Arrival::Event(event)) => {
+                    (*has_events, self.conflicts) = (true, 0);
+                    if let Some(number) = &event.continuation_sequence_number {
+                        self.position = Position::After(number.to_string());
+                    }
+                    self.is_at_end = event.millis_behind_latest == 0;
+                    self.children = event.child_shards;
+                    return Ok(ShardEvent::Records(event.records));
+                }
+                Err(SubscriptionEnd::Closed) => self.open = None,
                 Err(SubscriptionEnd::Refused { kind, .. })
-                    if !has_events
-                        && conflicts < RETRIES_MAX
+                    if !*has_events
+                        && self.conflicts < RETRIES_MAX
                         && kind == "ResourceInUseException" =>
                 {
-                    conflicts += 1;
+                    (self.open, self.conflicts) = (None, self.conflicts + 1);
                     tokio::time::sleep(SUBSCRIBE_BACKOFF).await;
-                    break;
                 }
                 Err(SubscriptionEnd::Refused { kind, message }) => {
                     return Err(CallError::Refused {
-                        action: Action::SubscribeToShard.name(),
+                        action,
                         status: 200,
                         kind,
                         message,
                     });
                 }
                 Err(SubscriptionEnd::Unreadable(reason)) => {
-                    return Err(CallError::Unreadable {
-                        action: Action::SubscribeToShard.name(),
-                        reason,
-                    });
+                    return Err(CallError::Unreadable { action, reason });
                 }
-            };
-            (has_events, conflicts) = (true, 0);
-            if let Some(number) = &event.continuation_sequence_number {
-                position = Position::After(number.to_string());
-            }
-            let is_at_end = event.millis_behind_latest == 0;
-            if !context
-                .send(Event::Records {
-                    shard: shard.to_owned(),
-                    records: event.records,
-                })
-                .await
-            {
-                return Ok(());
-            }
-            if let Some(children) = event.child_shards {
-                context
-                    .send(Event::Ended {
-                        shard: shard.to_owned(),
-                        children,
-                    })
-                    .await;
-                return Ok(());
-            }
-            if is_at_end && !context.options.follow {
-                context.send(Event::CaughtUp).await;
-                return Ok(());
             }
         }
     }
-}
 
-async fn subscribe(
-    context: &ReaderContext,
-    consumer_arn: &str,
-    shard: &str,
-    position: &Position,
-) -> Result<Subscription, CallError> {
-    let input = SubscribeToShardInput {
-        consumer_arn: consumer_arn.to_owned(),
-        shard_id: shard.to_owned(),
-        starting_position: position.starting_position(),
-        ..Default::default()
-    };
-    let mut attempts = 0;
-    loop {
-        match retrying(context.patience, || context.kinesis.subscribe(&input)).await {
-            Err(error) if attempts < RETRIES_MAX && is_blocked(&error) => {
-                attempts += 1;
-                tokio::time::sleep(SUBSCRIBE_BACKOFF).await;
+    async fn subscribe(&self) -> Result<Subscription, CallError> {
+        let input = SubscribeToShardInput {
+            consumer_arn: self.consumer_arn.clone(),
+            shard_id: self.shard.clone(),
+            starting_position: self.position.starting_position(),
+            ..Default::default()
+        };
+        let call = || self.kinesis.subscribe_with(&input, Buffers::Small);
+        let mut attempts = 0;
+        loop {
+            match retrying(self.patience, call).await {
+                Err(error) if attempts < RETRIES_MAX && is_blocked(&error) => {
+                    attempts += 1;
+                    tokio::time::sleep(SUBSCRIBE_BACKOFF).await;
+                }
+                output => return output,
             }
-            output => return output,
         }
     }
 }

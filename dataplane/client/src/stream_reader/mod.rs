@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_wire::shapes::{ChildShard, Record, Shard};
+pub use fan_out::ShardSubscriber;
 pub use shard::{ShardEvent, ShardReader};
 pub use start::StreamStart;
 use tokio::sync::mpsc;

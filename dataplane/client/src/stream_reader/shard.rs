@@ -22,9 +22,11 @@ pub struct ShardReader {
     _task: JoinSet<()>,
 }
 
-/// What a [`ShardReader`] returns.
+/// What a [`ShardReader`] or a [`ShardSubscriber`](super::ShardSubscriber) returns.
 #[derive(Debug)]
 pub enum ShardEvent {
+    /// Only from a subscriber: the next call receives a response of this many bytes.
+    Announced { bytes: usize },
     /// Records in order, possibly none.
     Records(Vec<Record>),
     /// The newest record was read, and the reader does not follow.

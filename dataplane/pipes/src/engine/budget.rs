@@ -1,85 +1,266 @@
-//! The memory that the queues and batches of all pipes of a worker share.
+//! The memory that all pipes of a worker share: for responses, decoded records, queues and batches.
 //!
-//! Nobody waits for the memory of another pipe, which may be blocked for days. While the budget is exceeded, queues hold one
-//! response each, and batches are sent at a fair share.
+//! A pipe may hold twice what is still free, as a port in the shared buffer of a network switch (Choudhury and Hahne, "Dynamic
+//! queue length thresholds", 1998). So one busy pipe gets two thirds, many get equal parts, and some memory is always left.
+//!
+//! **Invariant:** a shard waits only for the memory of its own pipe. Another pipe may be blocked for days. So a pipe that holds
+//! nothing always gets one response and one record, whatever their size.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::time::timeout;
 
 use crate::batch::UserRecord;
 
-/// For a process without a memory limit.
-const LIMIT_DEFAULT: usize = 4 << 30;
-/// The part of the limit that waiting records get. The rest is for encoding them, for responses and for the allocator.
-const LIMIT_DIVISOR: usize = 6;
-const SHARE_MIN: usize = 256 << 10;
-/// Version 2 and version 1 of control groups, as a container sees them.
-const LIMIT_FILES: [&str; 2] = [
-    "/sys/fs/cgroup/memory.max",
-    "/sys/fs/cgroup/memory/memory.limit_in_bytes",
-];
+/// The part of the limit that is counted. The requests and files that are made of the batches take up to as much again. The
+/// rest is for the program, the encoders and the allocator.
+const LIMIT_DIVISOR: usize = 4;
+/// However much blocked pipes hold, the pipes divide this part of the budget among them.
+const RESERVE_DIVISOR: usize = 4;
+const BATCH_BYTES_MIN: usize = 256 << 10;
+/// The buffers of a subscription with a backlog, with those of the kernel.
+const SUBSCRIPTION_BYTES: usize = 256 << 10;
+/// While the budget is far exceeded, the pipes together get one response in this time.
+const OVERDRAFT_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(super) struct Budget {
     total: usize,
     used: AtomicUsize,
-    /// The accounts that hold something.
-    holders: AtomicUsize,
+    subscriptions: AtomicUsize,
+    pipes: AtomicUsize,
+    shares: Mutex<BTreeMap<String, Weak<Share>>>,
+    freed: Notify,
+    overdraft: tokio::sync::Mutex<()>,
 }
+
+/// What one pipe holds.
+#[derive(Debug)]
+pub(super) struct Share {
+    budget: Arc<Budget>,
+    responses: AtomicUsize,
+    records: AtomicUsize,
+    /// The lanes that hold records.
+    lanes: AtomicUsize,
+    waiting: AtomicUsize,
+    /// Changes when a shard begins to wait.
+    shortages: watch::Sender<()>,
+    /// Lets the shards read in the order in which they asked.
+    turn: tokio::sync::Mutex<()>,
+    /// Lets the shards of an unfinished batch read beyond the limit, one at a time.
+    plan_turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Use {
+    /// Records that are not decoded yet.
+    Response,
+    Records,
+    Subscription,
+    /// A shard that waits for memory.
+    Waiting,
+}
+
+/// Dropping it gives the memory back.
+#[derive(Debug)]
+pub(super) struct Held {
+    share: Arc<Share>,
+    usage: Use,
+    amount: usize,
+    plan_turn: Option<OwnedMutexGuard<()>>,
+}
+
+/// What one lane and its queue hold. Dropping it gives that back.
+#[derive(Debug)]
+pub(super) struct Account(Mutex<Held>, Arc<Share>);
 
 impl Budget {
     pub(super) fn new(total: usize) -> Self {
         Self {
             total,
             used: AtomicUsize::new(0),
-            holders: AtomicUsize::new(0),
+            subscriptions: AtomicUsize::new(0),
+            pipes: AtomicUsize::new(0),
+            shares: Mutex::default(),
+            freed: Notify::new(),
+            overdraft: tokio::sync::Mutex::new(()),
         }
     }
 
-    /// Follows from `ANABRANCH_PIPE_MEMORY_LIMIT` in bytes, or else from the limit of the container.
-    pub(super) fn of_process() -> Self {
-        let files = LIMIT_FILES.iter().map(std::fs::read_to_string);
-        let texts = std::env::var("ANABRANCH_PIPE_MEMORY_LIMIT").ok();
-        let mut texts = texts.into_iter().chain(files.flatten());
-        let limit = texts.find_map(|text| text.trim().parse::<usize>().ok());
-        // Version 1 shows no limit as a huge one.
-        let limit = limit.filter(|limit| limit >> 30 < 4096);
-        Self::new(limit.unwrap_or(LIMIT_DEFAULT) / LIMIT_DIVISOR)
+    /// For a process that may use `limit` bytes.
+    pub(super) fn within(limit: usize) -> Self {
+        Self::new(limit / LIMIT_DIVISOR)
+    }
+
+    pub(super) fn share(self: &Arc<Self>, pipe: &str) -> Arc<Share> {
+        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(share) = shares.get(pipe).and_then(Weak::upgrade) {
+            return share;
+        }
+        shares.retain(|_, share| share.strong_count() > 0);
+        self.pipes.fetch_add(1, Relaxed);
+        let share = Arc::new(Share {
+            budget: Arc::clone(self),
+            responses: AtomicUsize::new(0),
+            records: AtomicUsize::new(0),
+            lanes: AtomicUsize::new(0),
+            waiting: AtomicUsize::new(0),
+            shortages: watch::Sender::new(()),
+            turn: tokio::sync::Mutex::new(()),
+            plan_turn: Arc::default(),
+        });
+        shares.insert(pipe.to_owned(), Arc::downgrade(&share));
+        share
+    }
+
+    /// What each pipe may hold now. At least 1.
+    fn pipe_limit(&self) -> usize {
+        let buffers = self.subscriptions.load(Relaxed) * SUBSCRIPTION_BYTES;
+        let total = self.total - buffers.min(self.total / 2);
+        let free = total.saturating_sub(self.used.load(Relaxed));
+        let reserved = self.total / RESERVE_DIVISOR / self.pipes.load(Relaxed).max(1);
+        free.saturating_mul(2).max(reserved).max(1)
+    }
+
+    /// Only the first responses of very many pipes, or very large records, lead here.
+    fn is_far_exceeded(&self) -> bool {
+        self.used.load(Relaxed) > self.total.saturating_add(self.total / 2)
+    }
+
+    async fn until(&self, condition: impl Fn() -> bool) {
+        loop {
+            let freed = self.freed.notified();
+            if condition() {
+                return;
+            }
+            freed.await;
+        }
     }
 }
 
-/// What one lane and its queue hold. Dropping it gives that back.
-#[derive(Debug)]
-pub(super) struct Account {
-    budget: Arc<Budget>,
-    held: AtomicUsize,
+impl Share {
+    /// Counts without waiting.
+    pub(super) fn hold(self: &Arc<Self>, usage: Use, amount: usize) -> Held {
+        let mut held = Held {
+            share: Arc::clone(self),
+            usage,
+            amount: 0,
+            plan_turn: None,
+        };
+        held.resize(amount);
+        held
+    }
+
+    /// Waits until the pipe may receive a response.
+    pub(super) async fn admit(self: &Arc<Self>, bytes: usize) -> Held {
+        let budget = &self.budget;
+        let _turn = self.turn.lock().await;
+        self.wait_until(|| self.room() > 0).await;
+        if budget.is_far_exceeded() {
+            let _turn = budget.overdraft.lock().await;
+            let recovered = budget.until(|| !budget.is_far_exceeded());
+            let _ = timeout(OVERDRAFT_INTERVAL, recovered).await;
+        }
+        self.hold(Use::Response, bytes)
+    }
+
+    /// The same for the records of the last worker's batch. Nothing is sent before that is whole, so nothing becomes free.
+    pub(super) async fn admit_for_plan(self: &Arc<Self>, bytes: usize) -> Held {
+        let mut plan_turn = None;
+        if self.room() == 0 {
+            plan_turn = Some(Arc::clone(&self.plan_turn).lock_owned().await);
+        }
+        let mut held = self.hold(Use::Response, bytes);
+        held.plan_turn = plan_turn;
+        held
+    }
+
+    /// Waits until the pipe may decode records. Responses do not count here, because only decoding frees them.
+    pub(super) async fn wait_to_decode(self: &Arc<Self>) {
+        let has_room = || self.records.load(Relaxed) < self.budget.pipe_limit();
+        self.wait_until(has_room).await;
+    }
+
+    /// The bytes up to the limit of the pipe.
+    pub(super) fn room(&self) -> usize {
+        let held = self.responses.load(Relaxed) + self.records.load(Relaxed);
+        self.budget.pipe_limit().saturating_sub(held)
+    }
+
+    async fn wait_until(self: &Arc<Self>, condition: impl Fn() -> bool) {
+        if !condition() {
+            let _waiting = self.hold(Use::Waiting, 1);
+            self.shortages.send_replace(());
+            self.budget.until(condition).await;
+        }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.budget.pipes.fetch_sub(1, Relaxed);
+        self.budget.freed.notify_waiters();
+    }
+}
+
+impl Held {
+    /// Also ends the turn of [`Share::admit_for_plan`]: the response has arrived.
+    pub(super) fn resize(&mut self, amount: usize) {
+        self.plan_turn = None;
+        let (share, budget) = (&*self.share, &*self.share.budget);
+        let counters: &[&AtomicUsize] = match self.usage {
+            Use::Response => &[&share.responses, &budget.used],
+            Use::Records => &[&share.records, &budget.used],
+            Use::Subscription => &[&budget.subscriptions],
+            Use::Waiting => &[&share.waiting],
+        };
+        let before = std::mem::replace(&mut self.amount, amount);
+        for counter in counters {
+            counter.fetch_add(amount.wrapping_sub(before), Relaxed);
+        }
+        if amount < before && !matches!(self.usage, Use::Waiting) {
+            budget.freed.notify_waiters();
+        }
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
 }
 
 impl Account {
-    pub(super) fn new(budget: &Arc<Budget>) -> Self {
-        Self {
-            budget: Arc::clone(budget),
-            held: AtomicUsize::new(0),
-        }
+    pub(super) fn new(share: Arc<Share>) -> Self {
+        Self(Mutex::new(share.hold(Use::Records, 0)), share)
     }
 
     pub(super) fn take(&self, bytes: usize) {
-        self.budget.used.fetch_add(bytes, Relaxed);
-        if bytes > 0 && self.held.fetch_add(bytes, Relaxed) == 0 {
-            self.budget.holders.fetch_add(1, Relaxed);
-        }
+        self.change(|held| held + bytes);
     }
 
     pub(super) fn give_back(&self, bytes: usize) {
-        self.budget.used.fetch_sub(bytes, Relaxed);
-        if bytes > 0 && self.held.fetch_sub(bytes, Relaxed) == bytes {
-            self.budget.holders.fetch_sub(1, Relaxed);
-        }
+        self.change(|held| held - bytes);
     }
 
+    /// Whether the pipe reads no more until it has sent something.
     pub(super) fn is_short(&self) -> bool {
-        self.budget.used.load(Relaxed) > self.budget.total
+        self.1.waiting.load(Relaxed) > 0 || self.1.room() == 0
+    }
+
+    /// Changes when [`Self::batch_memory_max`] may have shrunk.
+    pub(super) fn shortages(&self) -> watch::Receiver<()> {
+        self.1.shortages.subscribe()
+    }
+
+    /// What the queue may hold. A blocked lane leaves room for the others.
+    pub(super) fn queue_bytes_max(&self) -> usize {
+        self.1.room() / self.lanes()
     }
 
     /// The memory at which a batch is sent, although it is not full.
@@ -87,37 +268,100 @@ impl Account {
         if !self.is_short() {
             return usize::MAX;
         }
-        let holders = self.budget.holders.load(Relaxed).max(1);
-        (self.budget.total / 2 / holders).max(SHARE_MIN)
+        (self.1.budget.pipe_limit() / 4 * 3 / self.lanes()).max(BATCH_BYTES_MIN)
+    }
+
+    fn lanes(&self) -> usize {
+        self.1.lanes.load(Relaxed).max(1)
+    }
+
+    fn change(&self, change: impl FnOnce(usize) -> usize) {
+        let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (before, after) = (held.amount, change(held.amount));
+        held.resize(after);
+        let lanes = usize::from(after > 0).wrapping_sub(usize::from(before > 0));
+        self.1.lanes.fetch_add(lanes, Relaxed);
     }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
-        self.give_back(self.held.load(Relaxed));
+        self.change(|_| 0);
     }
 }
 
 /// The memory of a record.
 pub(super) fn memory(record: &UserRecord) -> usize {
-    // The sequence number and a typical partition key.
-    const TEXTS: usize = 128;
+    // The sequence number, a typical partition key, the entry in the ledger, and the headers of these allocations.
+    const OVERHEAD: usize = 320;
     let prepared = record.prepared.as_ref().map_or(0, |it| it.bytes);
-    size_of::<UserRecord>() + TEXTS + record.data.len() + record.parsed.memory_bytes() + prepared
+    size_of::<UserRecord>() + OVERHEAD + record.data.len() + record.parsed.memory_bytes() + prepared
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    /// What a pipe takes if it never sends anything.
+    async fn fill(share: &Arc<Share>) -> Vec<Held> {
+        let mut held = Vec::new();
+        while let Ok(more) = timeout(Duration::from_secs(1), share.admit(MIB)).await {
+            held.push(more);
+        }
+        held
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn blocked_pipes_stay_near_the_budget_and_leave_something_for_the_next() {
+        let budget = Arc::new(Budget::new(240 * MIB));
+        let shares: Vec<_> = (0..20).map(|it| budget.share(&it.to_string())).collect();
+        let mut held = Vec::new();
+        for share in &shares {
+            held.push(fill(share).await);
+        }
+        let sizes: Vec<_> = held.iter().map(Vec::len).collect();
+        assert_eq!((sizes[0], sizes[19]), (160, 3));
+        assert!(sizes.iter().sum::<usize>() <= 300, "{sizes:?}");
+        held.clear();
+        assert_eq!(budget.used.load(Relaxed), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_larger_than_the_budget_passes_beside_a_blocked_pipe() {
+        let budget = Arc::new(Budget::new(MIB));
+        let (blocked, other) = (budget.share("blocked"), budget.share("other"));
+        let _stuck = blocked.admit(10 * MIB).await;
+        let first = other.admit(10 * MIB).await;
+        assert!(other.wait_to_decode().now_or_never().is_some());
+        let mut second = Box::pin(other.admit(10 * MIB));
+        assert!(timeout(Duration::from_mins(1), &mut second).await.is_err());
+        drop(first);
+        assert!(timeout(Duration::from_secs(1), second).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn the_shards_of_an_unfinished_batch_pass_a_full_pipe_one_by_one() {
+        let share = Arc::new(Budget::new(MIB)).share("p");
+        let _batch = share.hold(Use::Records, 10 * MIB);
+        let mut first = share.admit_for_plan(MIB).await;
+        let mut second = Box::pin(share.admit_for_plan(MIB));
+        assert!((&mut second).now_or_never().is_none());
+        first.resize(MIB);
+        assert!(second.now_or_never().is_some());
+    }
 
     #[test]
     fn a_blocked_pipe_shrinks_the_batches_of_others_only_while_it_holds_the_budget() {
-        let budget = Arc::new(Budget::new(64 << 20));
-        let (blocked, other) = (Account::new(&budget), Account::new(&budget));
-        blocked.take(64 << 20);
+        let budget = Arc::new(Budget::new(64 * MIB));
+        let [blocked, other] = ["blocked", "other"].map(|it| Account::new(budget.share(it)));
+        blocked.take(64 * MIB);
         assert_eq!(other.batch_memory_max(), usize::MAX);
-        other.take(1);
-        assert_eq!(other.batch_memory_max(), 16 << 20);
+        other.take(8 * MIB);
+        assert_eq!(other.batch_memory_max(), 6 * MIB);
         drop(blocked);
         assert_eq!(other.batch_memory_max(), usize::MAX);
     }

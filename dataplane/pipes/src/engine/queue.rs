@@ -3,13 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use anabranch_wire::Text;
-use tokio::sync::{Mutex, Notify, mpsc, oneshot};
+use tokio::sync::{Mutex, Notify, mpsc, oneshot, watch};
+use tokio::time::sleep;
 
-use super::budget::{Account, Budget, memory};
+use super::budget::{Account, Share, memory};
 use super::run::Stop;
 use crate::batch::UserRecord;
+
+/// A batch does not wait longer for more records while their shards wait for its memory.
+const STARVATION: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) enum Item {
@@ -50,12 +55,15 @@ pub(super) struct Receiver {
     room: Arc<Room>,
     /// The memory of the records that were received and are not finished.
     received: usize,
+    /// Whether no more records come until these are sent.
+    is_starved: bool,
+    shortages: watch::Receiver<()>,
 }
 
-pub(super) fn queue(budget: &Arc<Budget>, bytes_max: usize) -> (Sender, Receiver) {
+pub(super) fn queue(share: Arc<Share>, bytes_max: usize) -> (Sender, Receiver) {
     let (sender, items) = mpsc::unbounded_channel();
     let room = Arc::new(Room {
-        account: Account::new(budget),
+        account: Account::new(share),
         bytes_max,
         bytes: AtomicUsize::new(0),
         turn: Mutex::new(()),
@@ -67,8 +75,10 @@ pub(super) fn queue(budget: &Arc<Budget>, bytes_max: usize) -> (Sender, Receiver
     };
     let receiver = Receiver {
         items,
+        shortages: room.account.shortages(),
         room,
         received: 0,
+        is_starved: false,
     };
     (sender, receiver)
 }
@@ -83,7 +93,7 @@ impl Sender {
         let _turn = room.turn.lock().await;
         loop {
             let queued = room.bytes.load(Relaxed);
-            if queued == 0 || (queued < room.bytes_max && !room.account.is_short()) {
+            if queued == 0 || queued < room.bytes_max.min(room.account.queue_bytes_max()) {
                 break;
             }
             tokio::select! {
@@ -106,13 +116,30 @@ impl Sender {
 }
 
 impl Receiver {
-    /// `None` if the senders are gone, which does not mean that their shards have ended.
+    /// `None` if the senders are gone, which does not mean that their shards have ended. An item without records makes the
+    /// lane look at [`Self::batch_memory_max`] again.
     pub(super) async fn recv(&mut self) -> Option<Item> {
-        let (item, bytes) = self.items.recv().await?;
+        while self.received > 0 {
+            tokio::select! {
+                biased;
+                next = self.items.recv() => return next.map(|next| self.take(next)),
+                Ok(()) = self.shortages.changed() => {}
+                () = sleep(STARVATION) => self.is_starved = self.room.account.is_short(),
+            }
+            if self.room.account.is_short() {
+                return Some(Item::Records(Vec::new()));
+            }
+        }
+        let next = self.items.recv().await?;
+        Some(self.take(next))
+    }
+
+    fn take(&mut self, (item, bytes): (Item, usize)) -> Item {
+        self.is_starved = false;
         self.received += bytes;
         self.room.bytes.fetch_sub(bytes, Relaxed);
         self.room.freed.notify_one();
-        Some(item)
+        item
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -127,6 +154,9 @@ impl Receiver {
     }
 
     pub(super) fn batch_memory_max(&self) -> usize {
+        if self.is_starved {
+            return 0;
+        }
         self.room.account.batch_memory_max()
     }
 }
@@ -134,13 +164,16 @@ impl Receiver {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt as _;
+    use tokio::time::timeout;
 
     use super::*;
+    use crate::engine::budget::Budget;
 
     #[tokio::test]
     async fn large_records_wait_for_room() {
         for (budget, bytes_max) in [(usize::MAX, 4 << 20), (4 << 20, usize::MAX)] {
-            let (sender, mut receiver) = queue(&Arc::new(Budget::new(budget)), bytes_max);
+            let share = Arc::new(Budget::new(budget)).share("p");
+            let (sender, mut receiver) = queue(share, bytes_max);
             let records = || vec![UserRecord::of(vec![0; 5 << 20])];
             sender.send(records()).await.expect("empty");
             let mut second = Box::pin(sender.send(records()));
@@ -148,5 +181,32 @@ mod tests {
             assert!(receiver.recv().await.is_some());
             second.await.expect("empty again");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_is_due_if_its_memory_keeps_the_shards_from_reading() {
+        let share = Arc::new(Budget::new(100_000)).share("p");
+        let (sender, mut receiver) = queue(share, usize::MAX);
+        for (bytes, is_due) in [(10_000, false), (90_000, true)] {
+            let records = vec![UserRecord::of(vec![0; bytes])];
+            sender.send(records).await.expect("empty");
+            assert!(receiver.recv().await.is_some());
+            assert!(receiver.batch_memory_max() > 0);
+            let woken = timeout(Duration::from_mins(1), receiver.recv()).await;
+            assert_eq!(woken.is_ok(), is_due);
+            assert_eq!(receiver.batch_memory_max() == 0, is_due);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_shard_that_begins_to_wait_wakes_the_lane_at_once() {
+        let share = Arc::new(Budget::new(100_000)).share("p");
+        let (sender, mut receiver) = queue(Arc::clone(&share), usize::MAX);
+        let records = vec![UserRecord::of(vec![0; 90_000])];
+        sender.send(records).await.expect("empty");
+        assert!(receiver.recv().await.is_some());
+        assert!(receiver.recv().now_or_never().is_none());
+        assert!(share.admit(1).now_or_never().is_none());
+        assert!(receiver.recv().now_or_never().is_some());
     }
 }

@@ -7,6 +7,7 @@ use anabranch_wire::Text;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::budget::Share;
 use super::feeder::{Feeder, hold};
 use super::intake::Decoded;
 use super::lane::{Lane, Output, ShardHandle, Unfinished};
@@ -36,7 +37,7 @@ impl FileLane {
             return None;
         }
         // The next files fill while the last ones are written.
-        let (queue, receiver) = queue(&run.budget, run.pipe().batch.bytes_max.max(QUEUE_BYTES_MAX));
+        let (queue, receiver) = queue(share(run), run.pipe().batch.bytes_max.max(QUEUE_BYTES_MAX));
         let done = CancellationToken::new();
         let unfinished = plan.clone().map(|plan| Unfinished {
             shards: plan.ends.keys().map(|it| Text::from(&**it)).collect(),
@@ -76,11 +77,16 @@ impl Route {
         files: Option<&FileLane>,
         transforms: bool,
     ) -> Self {
+        let is_skipped =
+            |done: &Checkpoint| done.within.is_none() || !run.capabilities.counts_kept_parts;
         let mut route = Self {
             run: Arc::clone(run),
             place: run.report.new_place(),
             entries: Vec::new(),
-            done: marks.iter().map(|it| it.done.clone()).collect(),
+            done: marks
+                .iter()
+                .map(|it| it.done.clone().filter(is_skipped))
+                .collect(),
             planned_end: None,
         };
         for (index, marks) in marks.into_iter().enumerate() {
@@ -90,7 +96,7 @@ impl Route {
             let entry = match run.outputs.transform.clone().filter(|_| transforms) {
                 None => Entry::Feeder(feeder),
                 Some(transform) => {
-                    let (queue, receiver) = queue(&run.budget, QUEUE_BYTES_MAX);
+                    let (queue, receiver) = queue(share(run), QUEUE_BYTES_MAX);
                     let output = Output::Transform(transform, feeder);
                     let lane = Lane::new(run, shard.clone(), index, output);
                     run.tasks.spawn(lane.run(receiver, None));
@@ -171,6 +177,10 @@ impl Entry {
     }
 }
 
+pub(super) fn share(run: &Run) -> Arc<Share> {
+    run.budget.share(&run.source.pipe)
+}
+
 /// Whether everything that a transformation makes of `record` is finished.
 fn is_done(done: Option<&Checkpoint>, record: &UserRecord) -> bool {
     done.is_some_and(|done| {
@@ -201,7 +211,7 @@ fn feeder(
             shards: BTreeSet::from([shard.id.clone()]),
             files: None,
         });
-        let (queue, receiver) = queue(&run.budget, QUEUE_BYTES_MAX);
+        let (queue, receiver) = queue(share(run), QUEUE_BYTES_MAX);
         let lane = Lane::new(run, shard.clone(), index, Output::Target);
         run.tasks.spawn(lane.run(receiver, unfinished));
         (queue, end)
@@ -214,5 +224,7 @@ fn feeder(
         done,
         planned_end,
         plan_done: plan.map(|(_, done)| done.clone()),
+        planned_files: plan.map(|(plan, _)| (plan.name.clone(), plan.origin(0))),
+        dropped: (Text::default(), 0),
     }
 }

@@ -2,10 +2,10 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anabranch_client::{
-    CallError, Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards,
+    CallError, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart, list_shards,
     stream_summary, timestamp,
 };
 use anabranch_wire::shapes::{Shard, StreamDescriptionSummary};
@@ -79,17 +79,10 @@ impl Services for RealServices {
         start.in_shard(&self.0.kinesis, shard).await
     }
 
-    fn read(&self, source: &Source, stream: &str, shard: &str, from: Position) -> ShardEvents {
-        let options = ReadOptions {
-            stream: stream.to_owned(),
-            from,
-            follow: true,
-            // The server pushes the records.
-            poll_interval: Duration::ZERO,
-            // The creation time 0 stands for a pipe, which needs no registration.
-            consumer_arn: Some(format!("{}/consumer/{}:0", source.stream_arn, source.pipe)),
-        };
-        let reader = ShardReader::start(Arc::clone(&self.0.kinesis), options, shard);
+    fn read(&self, source: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
+        // The creation time 0 stands for a pipe, which needs no registration.
+        let consumer = format!("{}/consumer/{}:0", source.stream_arn, source.pipe);
+        let reader = ShardSubscriber::new(Arc::clone(&self.0.kinesis), &consumer, shard, from);
         let events = unfold(reader, |mut reader| async move {
             let event = reader.next().await;
             Some((event, reader))

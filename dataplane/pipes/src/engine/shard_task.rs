@@ -8,9 +8,9 @@ use anabranch_wire::shapes::{ChildShard, Record};
 use futures_util::StreamExt as _;
 use tokio::time::{sleep, timeout};
 
-use super::budget::memory;
+use super::budget::{Held, Share, Use, memory};
 use super::lane::ShardHandle;
-use super::route::Route;
+use super::route::{Route, share};
 use super::run::{Run, Stop};
 use crate::report::{Cause, Place};
 
@@ -30,6 +30,14 @@ pub(super) struct ShardTask {
     pub(super) place: Place,
 }
 
+/// How much of a response the lanes have got.
+#[derive(PartialEq, Eq)]
+enum HandedOver {
+    All,
+    /// The rest has to be read again.
+    UpToPosition,
+}
+
 impl ShardTask {
     /// Processes the shard to its end, and returns its children.
     pub(super) async fn run(mut self) -> Result<Vec<ChildShard>, Stop> {
@@ -41,8 +49,11 @@ impl ShardTask {
 
     async fn read(&mut self) -> Result<Vec<ChildShard>, Stop> {
         let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
-        let from = self.position.clone();
-        let mut events = (run.services).read(&run.source, &run.pipe().stream, &shard.id, from);
+        let read = |from| (run.services).read(&run.source, &run.pipe().stream, &shard.id, from);
+        let mut events = read(self.position.clone());
+        let share = share(&run);
+        let _subscription = share.hold(Use::Subscription, 1);
+        let mut admitted = None;
         loop {
             let event = tokio::select! {
                 biased;
@@ -57,7 +68,18 @@ impl ShardTask {
                 }
             };
             match event.transpose()? {
-                Some(ShardEvent::Records(records)) => self.hand_over(records).await?,
+                // The connection was lost during the wait. The shard keeps its turn.
+                Some(ShardEvent::Announced { .. }) if admitted.is_some() => {}
+                Some(ShardEvent::Announced { bytes }) => {
+                    admitted = Some(self.admit(&share, bytes).await);
+                }
+                Some(ShardEvent::Records(records)) => {
+                    let response = admitted.take();
+                    let response = response.unwrap_or_else(|| share.hold(Use::Response, 0));
+                    if self.hand_over(records, &share, response).await? != HandedOver::All {
+                        events = read(self.position.clone());
+                    }
+                }
                 Some(ShardEvent::Ended { children }) => {
                     run.report.clear(self.place);
                     return Ok(children);
@@ -90,30 +112,64 @@ impl ShardTask {
         Ok(())
     }
 
-    async fn hand_over(&mut self, records: Vec<Record>) -> Result<(), Stop> {
+    /// Waits for the memory of a response: of its bytes, and of the records that are copied from them.
+    async fn admit(&self, share: &Arc<Share>, bytes: usize) -> Held {
+        match self.route.planned_end {
+            Some(_) => share.admit_for_plan(bytes * 2).await,
+            None => share.admit(bytes * 2).await,
+        }
+    }
+
+    /// `response` counts the records until they are decoded.
+    async fn hand_over(
+        &mut self,
+        records: Vec<Record>,
+        share: &Arc<Share>,
+        mut response: Held,
+    ) -> Result<HandedOver, Stop> {
         let Some(last) = records.last() else {
-            return Ok(());
+            return Ok(HandedOver::All);
         };
         self.position = Position::After(last.sequence_number.to_string());
         self.run.report.clear(self.place);
+        let mut undecoded: usize = records.iter().map(record_memory).sum();
+        response.resize(undecoded);
         let (mut found, mut read, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut records = records.into_iter().peekable();
         while let Some(record) = records.next() {
+            if read.is_empty() && self.route.planned_end.is_none() {
+                share.wait_to_decode().await;
+            }
             let (number, before) = (record.sequence_number.clone(), found.len());
+            undecoded -= record_memory(&record);
             self.run.intake.split(&self.shard.id, record, &mut found);
             let added = found[before..].iter();
             bytes += added.map(|it| memory(&it.record)).sum::<usize>();
             let is_past_plan = (self.route.planned_end.as_ref()).is_some_and(|end| number >= *end);
+            let after_plan = is_past_plan.then(|| Position::After(number.to_string()));
             read.push((number, found.len() - before));
-            if is_past_plan || bytes >= CHUNK_BYTES || records.peek().is_none() {
+            let is_last = records.peek().is_none();
+            if is_past_plan || bytes >= CHUNK_BYTES || is_last {
                 (self.run.journal.ledger()).read(&self.shard.id, std::mem::take(&mut read));
+                let _decoded = share.hold(Use::Records, std::mem::take(&mut bytes));
+                response.resize(undecoded);
                 self.route.send(std::mem::take(&mut found)).await?;
-                bytes = 0;
             }
-            if is_past_plan {
+            if let Some(position) = after_plan {
                 self.route.caught_up(i64::MIN).await?;
+                // The response was admitted beyond the limit, and its rest would wait until all shards have passed.
+                if !is_last && share.room() == 0 {
+                    self.position = position;
+                    return Ok(HandedOver::UpToPosition);
+                }
             }
         }
-        Ok(())
+        Ok(HandedOver::All)
     }
+}
+
+fn record_memory(record: &Record) -> usize {
+    // The sequence number and a typical partition key.
+    const TEXTS: usize = 128;
+    size_of::<Record>() + TEXTS + record.data.len()
 }

@@ -30,6 +30,9 @@ const TLS_COMPLAINTS: [&str; 4] = [
     "SSL certificate",
     "SSL-enabled",
 ];
+/// What the services of AWS say about a signature from a wrong clock. They have no code for it.
+const CLOCK_COMPLAINTS: [&str; 2] = ["Signature expired: ", "Signature not yet current: "];
+pub(super) const CHECK_CLOCK: &str = "check the clock of the machine that runs the pipe";
 
 /// A URL that takes POST requests.
 #[derive(Clone)]
@@ -223,6 +226,9 @@ impl HttpResponse {
         match self.status.as_u16() {
             400 if TLS_COMPLAINTS.iter().any(|it| message.contains(it)) => {
                 wrong(format!("{message}: check the scheme of the URL, and tls"))
+            }
+            403 if CLOCK_COMPLAINTS.iter().any(|it| message.contains(it)) => {
+                wrong(format!("{message}: {CHECK_CLOCK}"))
             }
             400 | 422 => DeliveryError::rejected(message),
             413 => DeliveryError::Record(Rejection::TooLarge(message)),

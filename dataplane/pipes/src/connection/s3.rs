@@ -20,7 +20,7 @@ use rustls::ClientConfig;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use super::http::{build, client_builder};
+use super::http::{CHECK_CLOCK, build, client_builder};
 use super::{AwsCredentials, Connector, cause, connection_failure, wrong};
 use crate::targets::{DeliveryError, describe, shorten};
 
@@ -150,6 +150,7 @@ pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
             | object_store::Error::Unauthenticated { .. },
             _,
         ) => "check the credentials and their permissions",
+        (_, Some(it)) if it.code == CLOCK_SKEW => CHECK_CLOCK,
         (_, Some(it)) if it.code == "NoSuchBucket" => "create the bucket",
         (_, Some(it)) if it.status == 301 || it.code == "AuthorizationHeaderMalformed" => {
             "check the region"
@@ -163,6 +164,9 @@ pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
 pub(crate) fn is_not_implemented(error: &object_store::Error) -> bool {
     cause::<Refusal>(error).is_some_and(|it| it.status == 501 || it.code == "NotImplemented")
 }
+
+/// The code for a signature whose time is more than 15 minutes off.
+const CLOCK_SKEW: &str = "RequestTimeTooSkewed";
 
 /// An error response. The library keeps the status and the body of those that it has no variant for in a private type.
 /// Source: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
@@ -229,13 +233,18 @@ impl HttpService for Transport {
         let status = response.status();
         if !matches!(
             (status.as_u16(), is_put),
-            (301 | 400 | 501, _) | (404, true)
+            (301 | 400 | 403 | 501, _) | (404, true)
         ) {
             return Ok(response);
         }
-        let body = response.into_body().bytes().await?;
+        let (head, body) = response.into_parts();
+        let body = body.bytes().await?;
         let parsed = quick_xml::de::from_str::<ErrorBody>(&String::from_utf8_lossy(&body));
         let ErrorBody { code, message } = parsed.unwrap_or_default();
+        if status == StatusCode::FORBIDDEN && code != CLOCK_SKEW {
+            // The library has a variant for it.
+            return Ok(HttpResponse::from_parts(head, body.into()));
+        }
         let reason = match code.as_str() {
             "" => shorten(&body),
             _ => shorten(format!("{code}: {message}").as_bytes()),

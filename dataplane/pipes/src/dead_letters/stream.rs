@@ -45,6 +45,11 @@ impl DeadLetters for FailureStream {
                 let message = format!("onFailure.stream {}: {error}", self.name);
                 match error.kind() {
                     Some("ResourceNotFoundException") => DeliveryError::Configuration(message),
+                    // `PutRecord` has no message for a full disk.
+                    Some("InternalFailure") => DeliveryError::Target(format!(
+                        "{message}: see `anabranch status {}`",
+                        self.name
+                    )),
                     _ => DeliveryError::Target(message),
                 }
             })?;

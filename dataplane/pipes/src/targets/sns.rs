@@ -155,6 +155,8 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
         {
             DeliveryError::rejected(reason)
         }
+        // The general advice about a signature tells a wrong clock from a wrong key.
+        "SignatureDoesNotMatch" if response.status == 403 => response.failure(),
         code if code.contains("Throttl")
             || code.contains("Expired")
             || response.status.is_server_error() =>

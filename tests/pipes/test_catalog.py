@@ -150,6 +150,7 @@ def test_only_the_admin_key_changes_pipes(tmp_path, anonymous):
         assert pipe(server, "delete", "orders", "--admin-key", copy, data_dir=tmp_path).returncode == 0
 
 
+@pytest.mark.nightly
 def test_a_pipe_moves_between_the_manifests_and_the_data_directory(tmp_path):
     with contextlib.closing(StandIn(lambda _: (200, {}, ""))) as target, Server("--manifests", str(tmp_path)) as server:
         kinesis, file = create(server, "orders"), tmp_path / "pipe.yaml"

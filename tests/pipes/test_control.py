@@ -91,3 +91,32 @@ def test_wrong_manifests_say_what_to_write(make_stream, start_pipe):
         (function_pipe(stream, "  from: yesterday"), "from must be TrimHorizon, Latest, a time"),
     ]:
         start_pipe(manifest).wait_for(error)
+
+
+def test_the_lag_is_known_after_the_stream_is_created_again_with_fewer_shards(kinesis, make_stream, server, start_pipe):
+    stream = make_stream(2)
+    start_pipe(None, stream).wait_for(f"{stream}: running")
+    kinesis.delete_stream(StreamName=stream)
+    eventually(lambda: stream not in kinesis.list_streams(Limit=10_000)["StreamNames"], what="the end of the stream")
+    kinesis.create_stream(StreamName=stream, ShardCount=1)
+    k.wait_active(kinesis, stream)
+    put(kinesis, stream, "1", "2")
+
+    def lags() -> list[int]:
+        consumers = json.loads(anabranch(server, "consumers", stream, "--output", "json"))
+        return [(consumer["Lag"] or {}).get("Records") for consumer in consumers]
+
+    eventually(lambda: lags() == [2], what="the lag in the new stream")
+
+
+def test_a_stopped_pipe_has_no_worker(make_stream, server, start_pipe):
+    stream = make_stream()
+    pipe = start_pipe(None, stream)
+
+    def owners() -> list[bool]:
+        consumers = json.loads(anabranch(server, "consumers", stream, "--output", "json"))
+        return [shard["Owner"] is not None for consumer in consumers for shard in consumer["Shards"]]
+
+    eventually(lambda: owners() == [True], what="the worker")
+    pipe.stop()
+    assert owners() == [False]

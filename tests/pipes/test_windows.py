@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import json
 import time
+from pipes.test_control import anabranch
+
+import pytest
 
 from harness.kinesis import eventually
 
@@ -92,3 +95,16 @@ def test_a_function_without_a_state_is_refused(kinesis, make_stream, start_pipe,
     pipe = start_pipe(manifest(stream))
     start_function("def handler(event, context):\n    return {}\n", pipe.runtime_api)
     pipe.wait_for("a function with a tumblingWindow returns its state")
+
+
+@pytest.mark.nightly
+def test_the_failing_end_of_a_window_is_skipped_by_command(kinesis, server, make_stream, start_pipe, start_function):
+    stream = make_stream()
+    pipe = start_pipe(manifest(stream))
+    handler = HANDLER.replace("        line = ", "        assert state['sum'] != 13\n        line = ")
+    function = start_function(handler, pipe.runtime_api)
+    put(kinesis, stream, range(13, 14))
+    eventually(lambda: "end of a window" in anabranch(server, "status", stream), seconds=30, what="the blocked window")
+    anabranch(server, "pipe", "skip", stream)
+    put(kinesis, stream, range(5, 6))
+    eventually(lambda: [json.loads(it)["sum"] for it in function.seen()] == [5], seconds=60, what="the next window")

@@ -57,11 +57,11 @@ spec:
                     description: |-
                       Maximum size of the records' data, such as `5Mi`. For files in S3, the size of a file before its compression. Defaults to
                       `6Mi` for `function`, `64Mi` for `s3`, `iceberg` and `redshift`, and `4Mi` for other targets.
-                    maxLength: 16
-                    type: string
+                    maxLength: 32
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'batch.size must be between 1 and 512Mi: for example 5Mi'
-                      rule: self.matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('512Mi')) <= 0
+                      rule: string(self).matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1')) >= 0 && quantity(string(self)).compareTo(quantity('512Mi')) <= 0
                   window:
                     description: |-
                       How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to `5m` for `s3`, `iceberg` and
@@ -266,7 +266,9 @@ spec:
                       rule: self >= 0 && self <= 10000
                   bisect:
                     default: true
-                    description: Whether the pipe bisects a rejected batch until it has found the record at fault. Bisecting does not use up `attempts`.
+                    description: |-
+                      Whether a pipe to a function bisects a rejected batch until it has found the record at fault. Bisecting does not use up
+                      `attempts`. Other targets always do.
                     type: boolean
                   maxAge:
                     description: Age at which a rejected record is dead-lettered or discarded, such as `12h` or `7d`. Defaults to no limit.

@@ -204,7 +204,7 @@ def test_a_table_that_is_replaced_during_a_commit_gets_new_files(kinesis, make_s
             catalog.create(name, Schema(NestedField(1, "kind", StringType()), NestedField(2, "id", LongType())))
             replaced.append(name)
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", catalog.port, timeout=30)) as connection:
-            connection.request(request.method, request.path, request.body, {"content-type": "application/json"})
+            connection.request(request.method, request.path, request.body, dict(request.headers))
             response = connection.getresponse()
             return response.status, {"content-type": "application/json"}, response.read()
 
@@ -234,23 +234,30 @@ def test_the_last_partition_field_can_be_removed(kinesis, make_stream, start_pip
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("transform", [DayTransform(), IdentityTransform()], ids=str)
-def test_a_time_before_1970_is_in_its_partition(kinesis, make_stream, start_pipe, catalog, transform):
-    delivery, name = Delivery(kinesis, make_stream, start_pipe), f"web.early_{transform}"
+def test_a_time_before_1970_is_in_its_partition(kinesis, make_stream, start_pipe, catalog):
+    delivery, name = Delivery(kinesis, make_stream, start_pipe), "web.early"
     times = ["1969-12-30T23:59:59.500000+00:00", "1969-12-31T00:00:00+00:00", "2026-01-31T12:00:00+00:00"]
     delivery.put({"id": number, "v": it} for number, it in enumerate(times))
-    delivery.start(partitioned(catalog, name, TimestamptzType(), transform))
+    delivery.start(partitioned(catalog, name, TimestamptzType(), DayTransform()))
     eventually(lambda: ids(catalog, name) == [0, 1, 2], seconds=20, what="the rows")
     found = [catalog.client.load_table(name).scan(row_filter=f"v = '{it}'").to_arrow()["id"].to_pylist() for it in times]
     assert found == [[0], [1], [2]]
 
 
 @pytest.mark.nightly
-def test_a_value_without_a_partition_fails_alone(kinesis, make_stream, start_pipe, catalog):
-    delivery = Delivery(kinesis, make_stream, start_pipe)
-    delivery.put({"id": number, "v": it} for number, it in enumerate([-1, -(2**31), 5]))
-    delivery.start(partitioned(catalog, "web.truncated", IntegerType(), TruncateTransform(10)))
-    eventually(lambda: ids(catalog, "web.truncated") == [0, 2], seconds=20, what="the other rows")
+@pytest.mark.parametrize(
+    ("kind", "transform", "values"),
+    [
+        (IntegerType(), TruncateTransform(10), [-1, -(2**31), 5]),
+        (TimestamptzType(), IdentityTransform(), ["1969-12-31T00:00:00Z", "1969-12-30T23:59:59.5Z", "2026-01-31T12:00:00.5Z"]),
+    ],
+    ids=["truncate", "identity"],
+)
+def test_a_value_without_a_partition_fails_alone(kinesis, make_stream, start_pipe, catalog, kind, transform, values):
+    delivery, name = Delivery(kinesis, make_stream, start_pipe), f"web.small_{kind}"
+    delivery.put({"id": number, "v": it} for number, it in enumerate(values))
+    delivery.start(partitioned(catalog, name, kind, transform))
+    eventually(lambda: ids(catalog, name) == [0, 2], seconds=20, what="the other rows")
     assert [json.loads(data)["id"] for data, _ in delivery.rejected()] == [1]
 
 

@@ -176,3 +176,22 @@ fn may_lack_records(records: &[&UserRecord], origin: Origin) -> bool {
         Origin::ResumedFromOldPaths => records.iter().any(|it| it.arrival_millis() < recent),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_without_a_count_is_whole_only_while_its_records_are_recent() {
+        for (age_secs, expected) in [(60, false), (7_200, true)] {
+            let arrival = SystemTime::now() - std::time::Duration::from_secs(age_secs);
+            let record = UserRecord {
+                approximate_arrival_timestamp: Some(timestamp(arrival)),
+                ..UserRecord::default()
+            };
+            let may_lack = |origin| may_lack_records(&[&record], origin);
+            assert_eq!(may_lack(Origin::ResumedFromOldPaths), expected);
+            assert!(may_lack(Origin::ResumedInPart) && !may_lack(Origin::Resumed));
+        }
+    }
+}

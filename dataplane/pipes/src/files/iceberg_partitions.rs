@@ -14,15 +14,16 @@ use iceberg::{Error, ErrorKind, Result};
 
 use crate::targets::{DeliveryError, Rejection};
 
-pub(super) struct Partitions {
+pub(super) struct Partitions<'a> {
+    metadata: &'a TableMetadata,
     calculator: PartitionValueCalculator,
     /// The hours for each field that is the day of a timestamp, with its index. The library puts the last second of a day
     /// before 1970 into the next day.
     hours: Vec<(usize, PartitionValueCalculator)>,
 }
 
-impl Partitions {
-    pub(super) fn new(metadata: &TableMetadata) -> Result<Self> {
+impl<'a> Partitions<'a> {
+    pub(super) fn new(metadata: &'a TableMetadata) -> Result<Self> {
         let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
         let mut hours = Vec::new();
         for (index, field) in spec.fields().iter().enumerate() {
@@ -41,6 +42,7 @@ impl Partitions {
             }
         }
         Ok(Self {
+            metadata,
             calculator: PartitionValueCalculator::try_new(spec, schema)?,
             hours,
         })
@@ -48,10 +50,12 @@ impl Partitions {
 
     /// The values of each row. `offset` is that of the first row in its batch, for a rejection.
     pub(super) fn of(&self, rows: &RecordBatch, offset: usize) -> Result<Vec<Struct>> {
-        // `truncate` panics for a number next to the least one of its type.
+        // The library panics when it truncates a number next to the least one of its type, and when it prints a time before
+        // 1970 with a fraction of a second.
         let guarded = |rows: &RecordBatch| catch_unwind(AssertUnwindSafe(|| self.calculate(rows)));
         guarded(rows).unwrap_or_else(|_| {
-            let reason = "a value is too small for the partition transform of its column";
+            let reason =
+                "a number is too small, or a time too early, to be the value of a partition";
             let failing = (0..rows.num_rows()).filter(|row| guarded(&rows.slice(*row, 1)).is_err());
             let found = failing
                 .map(|row| (offset + row, reason.to_owned()))
@@ -72,6 +76,20 @@ impl Partitions {
                 }
             }
         }
+        // Each commit prints its partitions.
+        let is_negative =
+            |it: &Literal| matches!(it, Literal::Primitive(PrimitiveLiteral::Long(..0)));
+        for partition in partitions
+            .iter()
+            .filter(|it| it.iter().flatten().any(is_negative))
+        {
+            let schema = Arc::clone(self.metadata.current_schema());
+            drop(
+                self.metadata
+                    .default_partition_spec()
+                    .partition_to_path(partition, schema),
+            );
+        }
         Ok(partitions)
     }
 }
@@ -84,12 +102,6 @@ fn values(calculator: &PartitionValueCalculator, rows: &RecordBatch) -> Result<V
         _ => Err(Error::new(ErrorKind::Unexpected, "a row has no partition")),
     });
     values.collect()
-}
-
-/// Whether the library can name the folder of a partition. It panics for some times before 1970.
-pub(super) fn has_name(partition: &Struct) -> bool {
-    let is_early = |it: &Literal| matches!(it, Literal::Primitive(PrimitiveLiteral::Long(..0)));
-    !partition.iter().flatten().any(is_early)
 }
 
 /// The library cannot write a UUID into a manifest.

@@ -109,7 +109,7 @@ def test_an_inferred_column_widens_from_the_next_file_on_and_says_so(delivery, s
             together = f"SELECT price FROM read_parquet('{delivery.folder}/**/*.parquet', union_by_name = true) ORDER BY id"
             assert duckdb.sql(together).fetchall() == [(10,), (10.49,)]
         process.stop()
-    prices = [duckdb.sql(f"SELECT price FROM '{file}'").fetchone()[0] for file in delivery.files()]
+    prices = [duckdb.sql(f"SELECT price FROM '{file}'").fetchall()[0][0] for file in delivery.files()]
     assert [repr(it) for it in prices] == ["10", "10.49", "11.0", "'12345678901234567.89'"]
 
 

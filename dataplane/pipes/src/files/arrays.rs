@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use arrow_array::builder::StringBuilder;
 use arrow_array::types::{
     Date32Type, Decimal128Type, Float32Type, Float64Type, Int32Type, Int64Type,
     Time64MicrosecondType, TimestampMicrosecondType, TimestampNanosecondType,
 };
 use arrow_array::{
     Array as _, ArrayRef, ArrowPrimitiveType, BinaryArray, BooleanArray, FixedSizeBinaryArray,
-    LargeBinaryArray, ListArray, MapArray, PrimitiveArray, StringArray, StructArray,
+    LargeBinaryArray, ListArray, MapArray, PrimitiveArray, StructArray,
 };
 use arrow_buffer::{NullBuffer, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType as Arrow, Field, FieldRef, Fields, TimeUnit};
@@ -33,7 +34,9 @@ pub(super) fn field_of(column: &Column) -> Field {
         DataType::Binary | DataType::Fixed(_) => Arrow::Binary,
         DataType::Date => Arrow::Date32,
         DataType::Time => Arrow::Time64(TimeUnit::Microsecond),
-        DataType::Timestamp => Arrow::Timestamp(TimeUnit::Microsecond, Some("+00:00".into())),
+        DataType::Timestamp | DataType::LocalTimestamp => {
+            Arrow::Timestamp(TimeUnit::Microsecond, Some("+00:00".into()))
+        }
         DataType::TimestampNanos => Arrow::Timestamp(TimeUnit::Nanosecond, Some("+00:00".into())),
         DataType::List(element) => Arrow::List(field_of(element).into()),
         DataType::Map(entry) => {
@@ -118,7 +121,10 @@ fn array(kind: &Arrow, values: &[&Value<'_>]) -> Result<ArrayRef, ArrowError> {
                 Value::Text(text) => Some(&**text),
                 _ => None,
             });
-            Arc::new(values.collect::<StringArray>())
+            let bytes = values.clone().flatten().map(str::len).sum();
+            let mut builder = StringBuilder::with_capacity(values.len(), bytes);
+            builder.extend(values);
+            Arc::new(builder.finish())
         }
         Arrow::Binary => Arc::new(binary.collect::<BinaryArray>()),
         Arrow::LargeBinary => Arc::new(binary.collect::<LargeBinaryArray>()),

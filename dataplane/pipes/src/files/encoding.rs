@@ -9,9 +9,10 @@ use flate2::write::GzEncoder;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{GzipLevel, ZstdLevel};
 use parquet::file::properties::WriterProperties;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 
+use super::prepared::write_line;
 use super::rows::{EncodeError, Table, chunks};
 use crate::batch::UserRecord;
 use crate::decode::RecordError;
@@ -87,15 +88,20 @@ pub(super) fn parquet_properties(compression: Compression) -> WriterProperties {
     properties.set_created_by("anabranch".to_owned()).build()
 }
 
+/// An encoder needs several times the memory of its records, so the pipes of a process take turns. A turn must end before the
+/// upload, which may hang.
+pub(super) async fn encoding_turn() -> SemaphorePermit<'static> {
+    static TURNS: Semaphore = Semaphore::const_new(2);
+    TURNS.acquire().await.expect("it is never closed")
+}
+
 /// The content of a file. Another thread encodes a few records at a time, so no copy of all of them is made.
 pub(super) async fn encode(
     content: &Content,
     compression: Compression,
     records: &[&UserRecord],
 ) -> Result<Vec<u8>, EncodeError> {
-    /// An encoder needs several times the memory of its records, so the pipes of a process take turns.
-    static TURNS: Semaphore = Semaphore::const_new(2);
-    let _turn = TURNS.acquire().await;
+    let _turn = encoding_turn().await;
     let mut encoder = Encoder::new(content, compression)?;
     for chunk in chunks(records, content.width()) {
         let chunk: Vec<UserRecord> = chunk.iter().copied().cloned().collect();
@@ -141,9 +147,7 @@ impl Encoder {
         for record in records {
             match content {
                 Content::Lines(added) => bytes.extend_from_slice(&line(added, record)?),
-                Content::Rows(mapper) => {
-                    mapper.row(record)?.write_json(mapper.columns(), &mut bytes);
-                }
+                Content::Rows(mapper) => write_line(mapper, record, &mut bytes)?,
                 Content::Raw | Content::Parquet(_) => {
                     bytes.extend_from_slice(record.data.as_ref());
                     continue;

@@ -5,9 +5,10 @@ use serde_json::json;
 use super::encoding::line;
 use super::inference::{Inference, InferredColumns};
 use super::partition::Partitioner;
+use super::prepared::{is_prepared, prepare_values};
 use super::rows::Table;
 use crate::batch::UserRecord;
-use crate::mapping::AddedFields;
+use crate::mapping::{AddedFields, DataType, UnmappedFields};
 
 fn folder(mut settings: serde_json::Value, data: &str) -> Result<String, String> {
     settings["bucket"] = json!("files");
@@ -64,6 +65,11 @@ fn folders_follow_the_fields_and_the_time() {
     ] {
         assert_eq!(folder(settings, data).as_deref(), Ok(expected));
     }
+    for (at, year) in [("0001-01-01", "0001"), ("9999-12-31T23:59:59Z", "9999")] {
+        let settings = json!({ "partitionByTime": { "field": "at", "period": "Year" } });
+        let found = folder(settings, &json!({ "at": at }).to_string());
+        assert_eq!(found, Ok(format!("year={year}/")));
+    }
     let long = json!({ "a": "/".repeat(90) }).to_string();
     assert!(folder(json!({ "partitionBy": ["a"] }), &long).is_err());
     assert!(folder(json!({ "partitionByTime": { "field": "path" } }), data).is_err());
@@ -86,23 +92,88 @@ fn inferred_columns_keep_their_stored_form() {
 }
 
 #[test]
-fn a_type_stays_once_a_file_has_it() {
+fn a_type_stays_while_it_holds_the_values() {
     let mut first = Inference::default();
     admit(&mut first, r#"{"n":1,"s":{"a":1}}"#).expect("admitted");
     let stored = first.fix(true);
     for mut inference in [first, Inference::new(&stored)] {
-        for data in [
-            r#"{"new":1,"n":1.5}"#,
-            r#"{"n":"1"}"#,
-            r#"{"s":[]}"#,
-            r#"{"new":"\ud83d"}"#,
-        ] {
-            assert!(admit(&mut inference, data).is_err(), "{data}");
+        assert!(admit(&mut inference, r#"{"n":1.5,"new":"\ud83d"}"#).is_err());
+        for data in [r#"{"n":"1"}"#, r#"{"n":2.0}"#, r#"{"n":9007199254740993}"#] {
+            admit(&mut inference, data).expect("admitted");
         }
         assert_eq!(inference.fix(true), stored);
         admit(&mut inference, r#"{"n":2.0,"s":{"b":"new"}}"#).expect("admitted");
         assert_ne!(inference.fix(true), stored);
     }
+}
+
+#[test]
+fn a_type_widens_to_one_that_holds_the_values_exactly() {
+    for (first, later, expected) in [
+        ("10", &["10.49"][..], ("v", "bigint", "double")),
+        (
+            "10",
+            &["18446744073709551615"],
+            ("v", "bigint", "decimal(38,0)"),
+        ),
+        (
+            "10",
+            &["9007199254740993", "0.5"],
+            ("v", "bigint", "string"),
+        ),
+        ("0.5", &["9007199254740993"], ("v", "double", "string")),
+        ("10", &[r#""007""#], ("v", "bigint", "string")),
+        ("true", &[r#""true""#, "1"], ("v", "boolean", "string")),
+        (r#"{"a":1}"#, &["[]"], ("v", "struct", "string")),
+        (
+            r#"[{"a":1}]"#,
+            &[r#"[{"a":1.5}]"#],
+            ("v[].a", "bigint", "double"),
+        ),
+    ] {
+        let record = |value: &str| format!("{{\"v\":{value}}}");
+        let mut own = Inference::default();
+        admit(&mut own, record(first)).expect("admitted");
+        let before = own.fix(true);
+        // The same worker, the next one, and one that has started before the first file.
+        for mut inference in [own, Inference::new(&before), Inference::default()] {
+            for value in later {
+                admit(&mut inference, record(value)).expect("admitted");
+            }
+            inference.merge(&before);
+            let after = inference.fix(true);
+            let widened = after.widened_since(&before);
+            assert_eq!(widened, [(expected.0.to_owned(), expected.1, expected.2)]);
+            let mut other = Inference::new(&before);
+            other.merge(&after);
+            assert_eq!(other.fix(true), after);
+        }
+    }
+}
+
+#[test]
+fn a_prepared_row_is_encoded_as_one_that_is_mapped_again() {
+    let kinds = "struct<a:int,b:int,c:int,t:string,e:string,l:list<string>,m:map<string,date>,\
+        s:struct<x:int,y:binary>,key:string,all:binary,z:int>";
+    let Some(DataType::Struct(columns)) = DataType::parse(kinds) else {
+        panic!("a struct");
+    };
+    let mapping = json!({ "key": { "metadata": "PartitionKey" }, "all": { "metadata": "Data" } });
+    let mapping: Mapping = serde_json::from_value(mapping).expect("valid");
+    let table = || Table::of_columns(columns.list().to_vec(), &mapping).expect("valid");
+    let (table, other) = (table(), table());
+    let mut records = [
+        r#" {"c":1,"t":"ä","e":"\n","l":["",null,2],"m":{"k":"2026-01-31"},"s":{"y":"ff"}}"#,
+        r#"{"a":null,"m":{},"l":[],"z":3}"#,
+        "no JSON",
+    ]
+    .map(UserRecord::of);
+    for record in &mut records {
+        prepare_values(&table.mapper, record, &UnmappedFields::default()).expect("a row");
+        assert!(is_prepared(&table.mapper, record) && !is_prepared(&other.mapper, record));
+    }
+    let rows = |table: &Table| table.rows(&records).expect("encoded");
+    assert_eq!(rows(&table), rows(&other));
 }
 
 #[test]

@@ -12,12 +12,15 @@ use iceberg::spec::TableMetadata;
 use iceberg::{Catalog as _, CatalogBuilder as _, Error, ErrorKind, TableIdent};
 use iceberg_catalog_rest::RestCatalog;
 
+use super::earlier::EarlierFiles;
 use super::iceberg_commit::CommitOnce;
+use super::iceberg_partitions::check_spec;
 use super::iceberg_storage::S3StorageFactory;
+use super::prepared::prepare_values;
 use super::rows::{Table, rejections};
 use super::{CAPABILITIES, iceberg_files};
-use crate::batch::{Batch, UserRecord};
-use crate::connection::{CatalogToken, Connector, connection_failure};
+use crate::batch::{Batch, Origin, UserRecord};
+use crate::connection::{CatalogToken, Connector, cause, connection_failure};
 use crate::decode::RecordError;
 use crate::mapping::UnmappedFields;
 use crate::targets::{Capabilities, DeliveryError, Target, describe};
@@ -32,6 +35,7 @@ pub(crate) struct IcebergTable {
     mapping: Mapping,
     /// As of the last time that the table was loaded.
     columns: RwLock<Arc<Table>>,
+    earlier: EarlierFiles,
     unmapped: UnmappedFields,
 }
 
@@ -63,6 +67,7 @@ impl IcebergTable {
             name: name.clone(),
             pipe: pipe.name.clone(),
             mapping: pipe.mapping.clone(),
+            earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
     }
@@ -70,15 +75,41 @@ impl IcebergTable {
     /// Notices new and widened columns.
     fn update(&self, metadata: &TableMetadata) -> Result<Arc<Table>, DeliveryError> {
         let columns = columns(metadata, &self.mapping)?;
-        *self.columns.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&columns);
-        Ok(columns)
+        let mut known = self.columns.write().unwrap_or_else(PoisonError::into_inner);
+        // The rows of checked records belong to the known columns.
+        if known.schema != columns.schema {
+            *known = columns;
+        }
+        Ok(Arc::clone(&known))
     }
 
-    async fn of_catalog<T>(&self, result: iceberg::Result<T>) -> Result<T, DeliveryError> {
+    fn of_catalog<T>(&self, result: iceberg::Result<T>) -> Result<T, DeliveryError> {
         if result.is_err() {
-            self.token.renew_soon().await;
+            self.token.renew_soon();
         }
         result.map_err(|error| failure(&self.name, &error))
+    }
+
+    /// `None` if the table has the files of the batch.
+    async fn table_without(
+        &self,
+        commit: &CommitOnce<'_>,
+        batch: &Batch<'_>,
+    ) -> Result<Option<iceberg::table::Table>, DeliveryError> {
+        let table = commit.load_table(&self.table).await;
+        if commit.is_done() {
+            return Ok(None);
+        }
+        let table = self.of_catalog(table)?;
+        if batch.origin != Origin::ResumedFromOldPaths || !commit.may_have_expired(table.metadata())
+        {
+            return Ok(Some(table));
+        }
+        let found = commit.has_data_file(&table).await;
+        if found.map_err(|error| failure(&self.name, &error))? {
+            return Ok(None);
+        }
+        Err(DeliveryError::Configuration(commit.question()))
     }
 
     async fn append(
@@ -86,14 +117,12 @@ impl IcebergTable {
         commit: &CommitOnce<'_>,
         batch: &Batch<'_>,
     ) -> Result<(), DeliveryError> {
-        let table = commit.load_table(&self.table).await;
-        if commit.is_done() {
+        let Some(table) = self.table_without(commit, batch).await? else {
             return Ok(());
-        }
-        let table = self.of_catalog(table).await?;
+        };
         let columns = self.update(table.metadata())?;
         // Each attempt has other names, so that it replaces no file of a commit that is under way.
-        let prefix = format!("{}-{}-{:08x}", self.pipe, batch.name, fastrand::u32(..));
+        let prefix = format!("{}{:08x}", commit.file_prefix(), fastrand::u32(..));
         let files = iceberg_files::write(&table, &columns, prefix, batch.records).await;
         let files = files.map_err(|error| {
             // The table may have changed since the records were checked.
@@ -104,7 +133,7 @@ impl IcebergTable {
         if commit.is_done() {
             return Ok(());
         }
-        self.of_catalog(appended).await
+        self.of_catalog(appended)
     }
 }
 
@@ -116,20 +145,23 @@ impl Target for IcebergTable {
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let columns = self.columns.read().unwrap_or_else(PoisonError::into_inner);
-        self.unmapped.count(&columns.mapper.row(record)?.unmapped);
-        Ok(())
+        prepare_values(&columns.mapper, record, &self.unmapped)
     }
 
     async fn refresh(&self) -> Result<(), DeliveryError> {
-        let table = self
-            .of_catalog(self.catalog.load_table(&self.table).await)
-            .await?;
+        let table = self.of_catalog(self.catalog.load_table(&self.table).await)?;
         self.update(table.metadata()).map(drop)
     }
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         let commit = CommitOnce::new(&self.catalog, &self.pipe, batch.name);
         self.append(&commit, batch).await
+    }
+
+    async fn has_file(&self, batch: &Batch<'_>) -> Result<bool, DeliveryError> {
+        let commit = CommitOnce::new(&self.catalog, &self.pipe, batch.name);
+        let look_up = async { Ok(self.table_without(&commit, batch).await?.is_none()) };
+        self.earlier.has(batch.name, look_up).await
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
@@ -142,17 +174,17 @@ impl Target for IcebergTable {
 }
 
 fn columns(metadata: &TableMetadata, mapping: &Mapping) -> Result<Arc<Table>, DeliveryError> {
+    check_spec(metadata)?;
     let schema = schema_to_arrow_schema(metadata.current_schema());
     let schema =
         schema.map_err(|error| DeliveryError::Configuration(error.message().to_owned()))?;
     Table::of_schema(schema, mapping).map(Arc::new)
 }
 
-/// No error of a catalog or a store is about a record.
+/// No error of a catalog or a store is about a record. The library passes on those of this crate as causes.
 fn failure(table: &str, error: &Error) -> DeliveryError {
-    let mut causes = std::iter::successors(std::error::Error::source(error), |it| it.source());
-    if let Some(cause) = causes.find_map(|cause| cause.downcast_ref::<DeliveryError>()) {
-        return cause.clone();
+    if let Some(own) = cause::<DeliveryError>(error) {
+        return own.clone();
     }
     match error.kind() {
         ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound => DeliveryError::Configuration(
@@ -160,6 +192,6 @@ fn failure(table: &str, error: &Error) -> DeliveryError {
         ),
         ErrorKind::FeatureUnsupported => DeliveryError::Configuration(error.message().to_owned()),
         // With the status and the response of the catalog.
-        _ => connection_failure(describe(error)),
+        _ => connection_failure(error, describe(error)),
     }
 }

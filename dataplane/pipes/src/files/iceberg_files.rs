@@ -6,8 +6,7 @@ use std::sync::Arc;
 use anabranch_crds::pipe::Compression;
 use arrow_array::RecordBatch;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use iceberg::arrow::{PartitionValueCalculator, arrow_struct_to_literal};
-use iceberg::spec::{DataFile, DataFileFormat, Literal, PartitionKey, Struct, TableMetadata};
+use iceberg::spec::{DataFile, DataFileFormat, PartitionKey, Struct, TableMetadata};
 use iceberg::writer::base_writer::data_file_writer::DataFileWriterBuilder;
 use iceberg::writer::file_writer::ParquetWriterBuilder;
 use iceberg::writer::file_writer::location_generator::{
@@ -19,7 +18,8 @@ use iceberg::{Error, ErrorKind, Result};
 use tokio::task::yield_now;
 
 use super::concurrency;
-use super::encoding::parquet_properties;
+use super::encoding::{encoding_turn, parquet_properties};
+use super::iceberg_partitions::Partitions;
 use super::rows::{Table, chunks};
 use crate::batch::UserRecord;
 
@@ -31,6 +31,7 @@ struct ShortLocations(DefaultLocationGenerator);
 
 impl LocationGenerator for ShortLocations {
     fn generate_location(&self, partition: Option<&PartitionKey>, file: &str) -> String {
+        let partition = partition.filter(|it| !it.spec().is_unpartitioned());
         let partition = partition.filter(|it| it.to_path().len() <= FOLDER_BYTES_MAX);
         self.0.generate_location(partition, file)
     }
@@ -56,13 +57,16 @@ pub(super) async fn write(
     let files = stream::iter(0..partitions.len()).map(|index| {
         let write = async move {
             let (values, records) = &partitions[index];
-            let key = |values| PartitionKey::new((**spec).clone(), Arc::clone(schema), values);
-            let mut writer = writers.build(values.clone().map(key)).await?;
+            let key = PartitionKey::new((**spec).clone(), Arc::clone(schema), values.clone());
+            let turn = encoding_turn().await;
+            let mut writer = writers.build(Some(key)).await?;
             for chunk in chunks(records, columns.width()) {
                 writer.write(rows(columns, chunk)?).await?;
                 // Encoding takes a while, and other pipes wait.
                 yield_now().await;
             }
+            // This frees the encoder before it waits for the store.
+            drop(turn);
             writer.close().await
         };
         write.boxed()
@@ -78,23 +82,24 @@ async fn partitions<'a>(
     metadata: &TableMetadata,
     columns: &Table,
     records: &'a [UserRecord],
-) -> Result<Vec<(Option<Struct>, Vec<&'a UserRecord>)>> {
+) -> Result<Vec<(Struct, Vec<&'a UserRecord>)>> {
     let records: Vec<_> = records.iter().collect();
     let spec = metadata.default_partition_spec();
     if spec.is_unpartitioned() {
-        return Ok(vec![(None, records)]);
+        // A removed field stays in the spec of a table of version 1.
+        return Ok(vec![(
+            spec.fields().iter().map(|_| None).collect(),
+            records,
+        )]);
     }
-    let calculator = PartitionValueCalculator::try_new(spec, metadata.current_schema())?;
-    let mut partitions = HashMap::<_, Vec<_>>::new();
+    let calculator = Partitions::new(metadata)?;
+    let (mut partitions, mut offset) = (HashMap::<_, Vec<_>>::new(), 0);
     for chunk in chunks(&records, columns.width()) {
-        let values = calculator.calculate(&rows(columns, chunk)?)?;
-        let values = arrow_struct_to_literal(&values, calculator.partition_type())?;
+        let values = calculator.of(&rows(columns, chunk)?, offset)?;
         for (values, record) in values.into_iter().zip(chunk) {
-            let Some(Literal::Struct(values)) = values else {
-                return Err(Error::new(ErrorKind::Unexpected, "a row has no partition"));
-            };
-            partitions.entry(Some(values)).or_default().push(*record);
+            partitions.entry(values).or_default().push(*record);
         }
+        offset += chunk.len();
         yield_now().await;
     }
     Ok(partitions.into_iter().collect())

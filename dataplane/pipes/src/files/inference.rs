@@ -1,6 +1,7 @@
 //! Infers the types of columns from records. Pure.
 //!
-//! A type is open until a file has it, and widens to hold every value so far. Then it is fixed, so that all files agree.
+//! A type widens to hold every value so far, and never narrows. Once a file has it, it is fixed: it changes only for a value
+//! that it cannot hold exactly.
 //!
 //! **Invariant:** a record that was admitted fits the columns from then on. One that is rejected changes nothing.
 
@@ -9,7 +10,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use crate::decode::RecordError;
-use crate::json::{Kind, Node, Number};
+use crate::json::{Kind, Node, Number, Tape};
 use crate::mapping::{Column, Columns, DataType, misfit};
 
 /// With the nested ones. Each takes memory in a Parquet writer.
@@ -21,6 +22,8 @@ const DEPTH_MAX: usize = 16;
 /// In the order of preference.
 const NUMBERS: [Type; 3] = [Type::Bigint, Type::Decimal, Type::Double];
 const DECIMAL_DIGITS: u8 = 38;
+/// A double holds each number of this length that has no exponent.
+const SHORT_NUMBER_BYTES: usize = 15;
 
 /// The fixed columns, as the state of the pipe has them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +92,11 @@ impl Inference {
         Ok(())
     }
 
+    /// Widens the types to those of files that another worker has written. Its columns come first.
+    pub(super) fn merge(&mut self, stored: &InferredColumns) {
+        self.0 = merge_fields(std::mem::take(&mut self.0), &stored.columns);
+    }
+
     /// Fixes the types for a file. A field that was always null has no column yet, unless a file `needs_column` and has none.
     pub(super) fn fix(&mut self, needs_column: bool) -> InferredColumns {
         let mut columns = fix_fields(&mut self.0);
@@ -102,7 +110,44 @@ impl Inference {
     }
 }
 
+impl InferredColumns {
+    /// The path of each column that has another type than `before`, with the names of both types.
+    pub(super) fn widened_since(&self, before: &Self) -> Vec<Widened> {
+        widened_fields(&before.columns, &self.columns, "")
+    }
+}
+
+type Widened = (String, &'static str, &'static str);
+
 impl Type {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Boolean => "boolean",
+            Self::Bigint => "bigint",
+            Self::Decimal => "decimal(38,0)",
+            Self::Double => "double",
+            Self::String => "string",
+            Self::List(_) => "list",
+            Self::Struct(_) => "struct",
+        }
+    }
+
+    fn widened_since(&self, before: &Self, path: String) -> Vec<Widened> {
+        match (before, self) {
+            (Self::List(before), Self::List(after)) => after.widened_since(before, path + "[]"),
+            (Self::Struct(before), Self::Struct(after)) => {
+                widened_fields(before, after, &(path + "."))
+            }
+            _ if before == self => Vec::new(),
+            _ => vec![(path, before.name(), self.name())],
+        }
+    }
+
+    /// Which of [`NUMBERS`] a column of this type can have in later files. A double holds few values of a decimal column.
+    fn successors(&self) -> [bool; 3] {
+        NUMBERS.map(|it| it == *self || *self == Self::Bigint)
+    }
+
     pub(super) fn column(&self, name: &str) -> Column {
         let kind = match self {
             Self::Boolean => DataType::Boolean,
@@ -131,13 +176,17 @@ impl Type {
                 text.parse::<i64>().is_ok()
                     || is_fixed && number().and_then(Number::to_i64).is_some()
             }
+            Self::Decimal if text.parse::<i64>().is_ok() => true,
             Self::Decimal => {
                 let value = number()
                     .filter(|_| is_integer())
                     .and_then(|it| it.scaled(0));
                 value.is_some_and(|it| it.unsigned_abs() < 10_u128.pow(DECIMAL_DIGITS.into()))
             }
-            _ => number().and_then(Number::to_f64).is_some(),
+            _ => {
+                text.len() <= SHORT_NUMBER_BYTES && !text.contains(['e', 'E'])
+                    || number().and_then(Number::to_f64).is_some()
+            }
         }
     }
 }
@@ -146,9 +195,7 @@ impl Slot {
     fn fixed(kind: &Type) -> Self {
         let shape = match kind {
             Type::Boolean => Shape::Boolean,
-            Type::Bigint | Type::Decimal | Type::Double => {
-                Shape::Number(NUMBERS.map(|it| it == *kind))
-            }
+            Type::Bigint | Type::Decimal | Type::Double => Shape::Number(kind.successors()),
             Type::String => Shape::String,
             Type::List(element) => Shape::List(Self::fixed(element).into()),
             Type::Struct(fields) => Shape::Struct(fixed_fields(fields)),
@@ -166,9 +213,10 @@ impl Slot {
             (_, Kind::Null) | (Shape::String, _) | (Shape::Boolean, Kind::True | Kind::False) => {
                 true
             }
-            (Shape::Number(candidates), Kind::Number) => {
-                self.narrow(*candidates, node) == *candidates
+            (Shape::Boolean, Kind::String) => {
+                self.is_fixed && matches!(node.raw(), "\"true\"" | "\"false\"")
             }
+            (Shape::Number(candidates), _) => self.narrow(*candidates, node) == *candidates,
             (Shape::List(element), Kind::List) => node.elements().all(|it| element.covers(it)),
             (Shape::Struct(fields), Kind::Object) => covers_fields(fields, node.fields()),
             _ => false,
@@ -176,7 +224,35 @@ impl Slot {
     }
 
     fn narrow(&self, candidates: [bool; 3], node: Node<'_>) -> [bool; 3] {
-        std::array::from_fn(|at| candidates[at] && NUMBERS[at].holds(node.raw(), self.is_fixed))
+        let text = match node.kind() {
+            Kind::Number => Some(node.raw()),
+            Kind::String if self.is_fixed => quoted_number(node.raw()),
+            _ => None,
+        };
+        let holds = |kind: &Type| text.is_some_and(|text| kind.holds(text, self.is_fixed));
+        std::array::from_fn(|at| candidates[at] && holds(&NUMBERS[at]))
+    }
+
+    /// The narrowest type for the values of both.
+    fn merge(self, stored: &Type) -> Self {
+        let shape = match (self.shape, stored) {
+            (Shape::Unknown, _) | (Shape::Boolean, Type::Boolean) => return Self::fixed(stored),
+            (Shape::Number(own), Type::Bigint | Type::Decimal | Type::Double) => {
+                let both: [bool; 3] = std::array::from_fn(|at| own[at] && stored.successors()[at]);
+                if both.contains(&true) {
+                    Shape::Number(both)
+                } else {
+                    Shape::String
+                }
+            }
+            (Shape::List(own), Type::List(stored)) => Shape::List(own.merge(stored).into()),
+            (Shape::Struct(own), Type::Struct(stored)) => Shape::Struct(merge_fields(own, stored)),
+            _ => Shape::String,
+        };
+        Self {
+            shape,
+            is_fixed: true,
+        }
     }
 
     /// `room` is the number of columns that may still be added.
@@ -197,7 +273,7 @@ impl Slot {
                 _ => Shape::String,
             };
         }
-        if let (Shape::Number(candidates), Kind::Number) = (&self.shape, node.kind()) {
+        if let Shape::Number(candidates) = &self.shape {
             let candidates = self.narrow(*candidates, node);
             if candidates.contains(&true) {
                 self.shape = Shape::Number(candidates);
@@ -220,15 +296,9 @@ impl Slot {
             }
             _ => {}
         }
-        if self.covers(node) {
-            return Ok(());
+        if !self.covers(node) {
+            self.shape = Shape::String;
         }
-        if self.is_fixed {
-            let kind = self.fix().unwrap_or(Type::String).column(name).kind;
-            let expected = format!("{kind}, as in earlier files (set its type in columns)");
-            return Err(misfit(name, node.raw(), &expected));
-        }
-        self.shape = Shape::String;
         Ok(())
     }
 
@@ -237,9 +307,9 @@ impl Slot {
             Shape::Unknown => return None,
             Shape::Boolean => Type::Boolean,
             Shape::Number(candidates) => {
-                let first = candidates.iter().position(|it| *it)?;
-                *candidates = std::array::from_fn(|at| at == first);
-                NUMBERS[first].clone()
+                let first = NUMBERS[candidates.iter().position(|it| *it)?].clone();
+                *candidates = std::array::from_fn(|at| candidates[at] && first.successors()[at]);
+                first
             }
             Shape::String => Type::String,
             Shape::List(element) => Type::List(
@@ -277,6 +347,36 @@ fn fixed_fields(fields: &[(String, Type)]) -> Fields {
     fields
         .map(|(name, kind)| (name.clone(), Slot::fixed(kind)))
         .collect()
+}
+
+fn merge_fields(mut own: Fields, stored: &[(String, Type)]) -> Fields {
+    let mut merged = Fields::with_capacity(own.len().max(stored.len()));
+    for (name, kind) in stored {
+        let found = own.iter().position(|(known, _)| known == name);
+        let slot = found.map_or_else(Slot::default, |at| own.remove(at).1);
+        merged.push((name.clone(), slot.merge(kind)));
+    }
+    merged.append(&mut own);
+    merged
+}
+
+fn widened_fields(
+    before: &[(String, Type)],
+    after: &[(String, Type)],
+    prefix: &str,
+) -> Vec<Widened> {
+    let fields = before.iter().filter_map(|(name, before)| {
+        let (_, after) = after.iter().find(|(known, _)| known == name)?;
+        Some(after.widened_since(before, format!("{prefix}{name}")))
+    });
+    fields.flatten().collect()
+}
+
+/// The content of a string such as `"42"`. `"007"` and `" 1"` are no numbers of JSON, and would lose characters.
+fn quoted_number(raw: &str) -> Option<&str> {
+    let text = &raw[1..raw.len() - 1];
+    let is_number = Number::parse(text).is_some() && Tape::parse(text.as_bytes()).is_ok();
+    is_number.then_some(text)
 }
 
 fn covers_fields<'a>(

@@ -5,16 +5,19 @@
 
 mod arrays;
 mod bucket;
+mod earlier;
 mod encoding;
 #[cfg(test)]
 mod files_test;
 mod iceberg;
 mod iceberg_commit;
 mod iceberg_files;
+mod iceberg_partitions;
 mod iceberg_storage;
 mod inference;
 mod parquet_columns;
 mod partition;
+mod prepared;
 mod redshift;
 mod rows;
 mod s3;

@@ -3,11 +3,14 @@
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{ColumnSource, Mapping, Metadata, S3Target};
 use anabranch_wire::versioned_json::decode;
 use serde_json::json;
+use tracing::warn;
 
 use super::inference::{Inference, InferredColumns};
+use super::prepared::prepare_values;
 use super::rows::Table;
 use crate::batch::UserRecord;
 use crate::decode::RecordError;
@@ -23,9 +26,12 @@ pub(super) struct ParquetColumns {
 
 #[derive(Debug)]
 struct Inferred {
+    pipe: String,
     inference: Mutex<Inference>,
-    /// What `states` has.
-    stored: tokio::sync::Mutex<InferredColumns>,
+    /// Held while the stored columns are read and replaced. A replay writes files beside the pipe.
+    storing: tokio::sync::Mutex<()>,
+    /// The last change of a type, for the status.
+    widened: Mutex<Option<String>>,
     states: Arc<dyn ShardStates>,
     declared: Columns,
     /// The inferred columns that `mapping` gives a path.
@@ -35,10 +41,11 @@ struct Inferred {
 
 impl ParquetColumns {
     pub(super) async fn open(
+        pipe: &DesiredPipe,
         settings: &S3Target,
-        mapping: &Mapping,
         states: Arc<dyn ShardStates>,
     ) -> Result<Self, DeliveryError> {
+        let mapping = &pipe.mapping;
         let declared = declared_columns(settings, mapping)?;
         if !settings
             .infer_columns
@@ -53,14 +60,9 @@ impl ParquetColumns {
                 inferred: None,
             });
         }
-        let stored = states.load_columns().await?;
-        let stored = stored.map(|(name, value)| decode::<InferredColumns>(&name, &value));
-        let stored = stored.transpose();
-        let stored = stored.map_err(|error| DeliveryError::Configuration(error.to_string()))?;
-        let mut stored = stored.unwrap_or_default();
         let declared = Columns::new(declared);
+        let stored = load(&*states, &declared).await?;
         let is_inferred = |name: &String| declared.ignoring_case(name).is_none();
-        stored.columns.retain(|(name, _)| is_inferred(name));
         let paths = mapping.iter().filter(|(name, _)| is_inferred(name));
         let paths = paths.map(|(name, source)| {
             (
@@ -72,8 +74,10 @@ impl ParquetColumns {
         Ok(Self {
             declared: Arc::new(table(&declared, &InferredColumns::default(), mapping)?),
             inferred: Some(Inferred {
+                pipe: pipe.name.clone(),
                 inference: Mutex::new(Inference::new(&stored)),
-                stored: stored.into(),
+                storing: tokio::sync::Mutex::new(()),
+                widened: Mutex::new(None),
                 states,
                 declared,
                 paths,
@@ -84,13 +88,12 @@ impl ParquetColumns {
 
     pub(super) fn check(
         &self,
-        record: &UserRecord,
+        record: &mut UserRecord,
         unmapped: &UnmappedFields,
     ) -> Result<(), RecordError> {
         let mapper = &self.declared.mapper;
         let Some(inferred) = &self.inferred else {
-            unmapped.count(&mapper.row(record)?.unmapped);
-            return Ok(());
+            return prepare_values(mapper, record, unmapped);
         };
         if mapper.columns().is_empty() {
             return inferred.admit(record.object()?);
@@ -113,13 +116,25 @@ impl ParquetColumns {
         let Some(inferred) = &self.inferred else {
             return Ok(Arc::clone(&self.declared));
         };
-        let mut stored = inferred.stored.lock().await;
-        let columns = inferred.lock().fix(inferred.declared.list().is_empty());
-        if *stored != columns {
+        let _storing = inferred.storing.lock().await;
+        // Other workers of the pipe add and widen columns too.
+        let stored = load(&*inferred.states, &inferred.declared).await?;
+        let columns = {
+            let mut inference = inferred.lock();
+            inference.merge(&stored);
+            inference.fix(inferred.declared.list().is_empty())
+        };
+        if stored != columns {
             inferred.states.store_columns(json!(columns)).await?;
-            *stored = columns;
+            inferred.announce(&stored, &columns);
         }
-        table(&inferred.declared, &stored, &inferred.mapping).map(Arc::new)
+        table(&inferred.declared, &columns, &inferred.mapping).map(Arc::new)
+    }
+
+    /// A sentence about the last column whose type has changed.
+    pub(super) fn widened(&self) -> Option<String> {
+        let widened = self.inferred.as_ref()?.widened.lock();
+        widened.unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -136,6 +151,14 @@ impl Inferred {
         inference.admit(&fields)
     }
 
+    fn announce(&self, before: &InferredColumns, after: &InferredColumns) {
+        for (column, from, to) in after.widened_since(before) {
+            warn!(pipe = self.pipe, ?column, from, to, "column widened");
+            let sentence = format!("the column {column:?} changed from {from} to {to}");
+            *self.widened.lock().unwrap_or_else(PoisonError::into_inner) = Some(sentence);
+        }
+    }
+
     /// Whether the manifest says what the column with this name has.
     fn is_taken(&self, name: &str) -> bool {
         let is_declared = || self.declared.ignoring_case(name).is_some();
@@ -147,6 +170,20 @@ impl Inferred {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The stored columns that the manifest does not declare.
+async fn load(
+    states: &dyn ShardStates,
+    declared: &Columns,
+) -> Result<InferredColumns, DeliveryError> {
+    let Some((name, value)) = states.load_columns().await? else {
+        return Ok(InferredColumns::default());
+    };
+    let stored = decode::<InferredColumns>(&name, &value);
+    let mut stored = stored.map_err(|error| DeliveryError::Configuration(error.to_string()))?;
+    (stored.columns).retain(|(name, _)| declared.ignoring_case(name).is_none());
+    Ok(stored)
 }
 
 fn table(

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 
 use anabranch_crds::pipe::{ColumnSource, Mapping, Period, S3Target};
 use jiff::civil::DateTime;
-use jiff::tz::Offset;
 use serde_json::Value;
 
 use crate::batch::UserRecord;
@@ -75,7 +74,7 @@ impl Partitioner {
             Some(_) => event_time(record, None, None)?,
             None => None,
         };
-        let time = time.map(|time| self.truncate(Offset::UTC.to_datetime(time)));
+        let time = time.map(|time| self.truncate(time));
         Ok(Partition { fields, time })
     }
 
@@ -85,6 +84,7 @@ impl Partitioner {
         let names = ["year", "month", "day", "hour"].into_iter().enumerate();
         for (index, name) in names.take(self.time_depth()) {
             let written = match partition.time {
+                Some([year, ..]) if index == 0 => write!(folder, "{name}={year:04}/"),
                 Some(time) => write!(folder, "{name}={:02}/", time[index]),
                 None => write!(folder, "{name}={MISSING}/"),
             };

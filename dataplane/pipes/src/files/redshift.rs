@@ -14,7 +14,9 @@ use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow};
 
 use super::CAPABILITIES;
 use super::bucket::Bucket;
+use super::earlier::EarlierFiles;
 use super::encoding::Content;
+use super::prepared::prepare_line;
 use super::rows::rejections;
 use crate::batch::{Batch, UserRecord};
 use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
@@ -38,6 +40,7 @@ pub(crate) struct RedshiftTable {
     mapping: Mapping,
     /// As of the last time that the columns were read.
     mapper: RwLock<Arc<Mapper>>,
+    earlier: EarlierFiles,
     unmapped: UnmappedFields,
 }
 
@@ -59,6 +62,7 @@ impl RedshiftTable {
             settings: settings.clone(),
             pipe: pipe.name.clone(),
             mapping: pipe.mapping.clone(),
+            earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
     }
@@ -66,8 +70,12 @@ impl RedshiftTable {
     /// Notices new and changed columns.
     async fn update(&self) -> Result<Arc<Mapper>, DeliveryError> {
         let mapper = read_columns(&self.pool, &self.settings.table, &self.mapping).await?;
-        *self.mapper.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&mapper);
-        Ok(mapper)
+        let mut known = self.mapper.write().unwrap_or_else(PoisonError::into_inner);
+        // The lines of checked records belong to the known columns.
+        if known.columns() != mapper.columns() {
+            *known = mapper;
+        }
+        Ok(Arc::clone(&known))
     }
 
     async fn is_loaded(&self, client: &Client, path: &str) -> Result<bool, DeliveryError> {
@@ -76,7 +84,20 @@ impl RedshiftTable {
         Ok(!query(client, &known).await?.is_empty())
     }
 
-    async fn load(&self, client: &Client, path: &str) -> Result<(), DeliveryError> {
+    async fn has_loaded(&self, path: &str) -> Result<bool, DeliveryError> {
+        let is_loaded = self.pool.with(QUERY_TIMEOUT, async |client| {
+            query(client, CREATE_FILES).await?;
+            self.is_loaded(client, path).await
+        });
+        is_loaded.await
+    }
+
+    async fn load(&self, path: &str) -> Result<(), DeliveryError> {
+        let load = async |client: &mut Client| self.load_with(client, path).await;
+        self.pool.with(LOAD_TIMEOUT + QUERY_TIMEOUT, load).await
+    }
+
+    async fn load_with(&self, client: &Client, path: &str) -> Result<(), DeliveryError> {
         let limit = LOAD_TIMEOUT.as_millis();
         let begin =
             format!("BEGIN; SET LOCAL statement_timeout TO {limit}; LOCK TABLE anabranch_files");
@@ -117,8 +138,7 @@ impl Target for RedshiftTable {
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let mapper = self.mapper.read().unwrap_or_else(PoisonError::into_inner);
-        self.unmapped.count(&mapper.row(record)?.unmapped);
-        Ok(())
+        prepare_line(&mapper, record, &self.unmapped)
     }
 
     async fn refresh(&self) -> Result<(), DeliveryError> {
@@ -129,11 +149,7 @@ impl Target for RedshiftTable {
         let path = self.staging.path("", batch.name);
         let file: &str = path.as_ref();
         // First, because a rejection promises that the table has nothing of this name.
-        let is_loaded = self.pool.with(QUERY_TIMEOUT, async |client| {
-            query(client, CREATE_FILES).await?;
-            self.is_loaded(client, file).await
-        });
-        if is_loaded.await? {
+        if self.has_loaded(file).await? {
             return Ok(());
         }
         let mapper = self.update().await?;
@@ -142,10 +158,26 @@ impl Target for RedshiftTable {
         self.staging
             .put(&path, &Content::Rows(mapper), &records, batch.origin)
             .await?;
-        let limit = LOAD_TIMEOUT + QUERY_TIMEOUT;
-        self.pool
-            .with(limit, async |client| self.load(client, file).await)
-            .await
+        self.load(file).await
+    }
+
+    /// Loads a file that is only staged, because [`Self::send`] would keep it with the record in it.
+    async fn has_file(&self, batch: &Batch<'_>) -> Result<bool, DeliveryError> {
+        let path = self.staging.path("", batch.name);
+        let file: &str = path.as_ref();
+        let look_up = async {
+            if self.has_loaded(file).await? {
+                return Ok(true);
+            }
+            if self.staging.has(&path).await? != Some(true) {
+                return Ok(false);
+            }
+            match self.load(file).await {
+                Err(DeliveryError::Record(_)) => Ok(false),
+                loaded => loaded.map(|()| true),
+            }
+        };
+        self.earlier.has(file, look_up).await
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

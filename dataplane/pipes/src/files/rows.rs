@@ -7,6 +7,7 @@ use arrow_array::RecordBatch;
 use arrow_schema::{ArrowError, Fields, Schema, SchemaRef};
 
 use super::arrays::{arrays, columns_of, field_of};
+use super::prepared::{is_prepared, values};
 use crate::batch::UserRecord;
 use crate::decode::RecordError;
 use crate::mapping::{Column, Mapper, MappingError};
@@ -82,11 +83,9 @@ impl Table {
         &self,
         records: impl IntoIterator<Item = &'a UserRecord>,
     ) -> Result<RecordBatch, EncodeError> {
-        let rows = records
-            .into_iter()
-            .map(|record| self.mapper.any_row(record));
+        let rows = records.into_iter().map(|it| values(&self.mapper, it));
         let rows = rows.collect::<Result<Vec<_>, _>>()?;
-        let rows: Vec<_> = rows.iter().map(|row| &row.values[..]).collect();
+        let rows: Vec<_> = rows.iter().map(Vec::as_slice).collect();
         let arrays = arrays(self.schema.fields(), &rows)?;
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), arrays)?)
     }
@@ -94,7 +93,10 @@ impl Table {
 
 /// Fails with the records that are not rows of a table.
 pub(super) fn rejections(mapper: &Mapper, records: &[UserRecord]) -> Result<(), DeliveryError> {
-    let errors = records.iter().map(|record| mapper.row(record).err());
+    let errors = records.iter().map(|record| {
+        let is_new = !is_prepared(mapper, record);
+        is_new.then(|| mapper.row(record).err()).flatten()
+    });
     let found = errors
         .enumerate()
         .filter_map(|(offset, error)| Some((offset, error?.to_string())));

@@ -10,6 +10,7 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 
 use super::bucket::Bucket;
+use super::earlier::EarlierFiles;
 use super::encoding::{Content, line};
 use super::parquet_columns::ParquetColumns;
 use super::partition::Partitioner;
@@ -25,6 +26,7 @@ pub(crate) struct S3Files {
     bucket: Bucket,
     partitioner: Partitioner,
     format: Format,
+    earlier: EarlierFiles,
     unmapped: UnmappedFields,
 }
 
@@ -52,7 +54,7 @@ impl S3Files {
                 (Format::Lines(added.into()), Compression::Gzip)
             }
             FileFormat::Parquet => {
-                let columns = ParquetColumns::open(settings, &pipe.mapping, states).await?;
+                let columns = ParquetColumns::open(pipe, settings, states).await?;
                 (Format::Parquet(columns.into()), Compression::Zstd)
             }
         };
@@ -62,6 +64,7 @@ impl S3Files {
             partitioner: Partitioner::new(settings, &pipe.mapping, bucket.folder_bytes_max()),
             bucket,
             format,
+            earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
     }
@@ -126,6 +129,14 @@ impl Target for S3Files {
             .await
     }
 
+    async fn has_file(&self, batch: &Batch<'_>) -> Result<bool, DeliveryError> {
+        let Some((path, _)) = self.files(batch, batch.name).unwrap_or_default().pop() else {
+            return Ok(false);
+        };
+        let look_up = async { Ok(self.bucket.has(&path).await? == Some(true)) };
+        self.earlier.has(path.as_ref(), look_up).await
+    }
+
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
         let files = self.files(batch, "TIME")?;
         let paths: Vec<&str> = files.iter().map(|(path, _)| path.as_ref()).collect();
@@ -133,6 +144,12 @@ impl Target for S3Files {
     }
 
     fn unmapped(&self) -> Option<(u64, String)> {
-        Some((self.unmapped.total(), self.unmapped.summary()?))
+        let widened = match &self.format {
+            Format::Parquet(columns) => columns.widened(),
+            _ => None,
+        };
+        let sentences = [self.unmapped.summary(), widened].into_iter().flatten();
+        let sentence = sentences.reduce(|first, second| format!("{first}; {second}"))?;
+        Some((self.unmapped.total(), sentence))
     }
 }

@@ -7,19 +7,12 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::batch::{Batch, Source, UserRecord};
+use crate::json::write_string;
 
 /// The bytes of the records in an event. The rest of its 6 MiB is for the fields around them.
 pub(crate) const EVENT_BYTES_MAX: usize = (6 << 20) - 1024;
 /// The most bytes of a record in an event, without its data and its partition key.
 const RECORD_BYTES: usize = 800;
-
-#[derive(Serialize)]
-struct Event<'a> {
-    #[serde(rename = "Records")]
-    records: Vec<EventRecord<'a>>,
-    #[serde(flatten)]
-    window: Option<WindowCall<'a>>,
-}
 
 /// A call within a tumbling window.
 ///
@@ -43,32 +36,6 @@ pub(crate) struct WindowCall<'a> {
 pub(crate) struct WindowBounds {
     pub(crate) start: jiff::Timestamp,
     pub(crate) end: jiff::Timestamp,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct EventRecord<'a> {
-    kinesis: KinesisRecord<'a>,
-    event_source: &'static str,
-    event_version: &'static str,
-    #[serde(rename = "eventID")]
-    event_id: String,
-    event_name: &'static str,
-    invoke_identity_arn: &'a str,
-    aws_region: &'a str,
-    #[serde(rename = "eventSourceARN")]
-    event_source_arn: &'a str,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct KinesisRecord<'a> {
-    kinesis_schema_version: &'static str,
-    partition_key: &'a str,
-    sequence_number: &'a str,
-    data: String,
-    /// Seconds since 1970.
-    approximate_arrival_timestamp: f64,
 }
 
 /// The bytes of a record's data and partition key as JSON texts.
@@ -95,32 +62,51 @@ pub(crate) fn function_arn(source: &Source) -> String {
     format!("arn:{partition}:lambda:{region}:{account}:function:{name}")
 }
 
-/// The event of a batch as JSON.
+/// The event of a batch as JSON. `serde_json` would search the Base64 text for characters to escape.
 pub(crate) fn kinesis_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -> Vec<u8> {
     let role = format!("arn:aws:iam::{}:role/{}", account(batch), batch.source.pipe);
-    let records = batch.records.iter().map(|record| EventRecord {
-        kinesis: KinesisRecord {
-            kinesis_schema_version: "1.0",
-            partition_key: record.partition_key.as_deref().unwrap_or_default(),
-            sequence_number: &record.sequence_number,
-            data: STANDARD.encode_to_string(&record.data),
-            approximate_arrival_timestamp: record
-                .approximate_arrival_timestamp
-                .map_or(0.0, |time| seconds(time.as_millis())),
-        },
-        event_source: "aws:kinesis",
-        event_version: "1.0",
-        event_id: format!("{}:{}", record.shard, record.sequence_number),
-        event_name: "aws:kinesis:record",
-        invoke_identity_arn: &role,
-        aws_region: &batch.source.region,
-        event_source_arn: &batch.source.stream_arn,
-    });
-    let event = Event {
-        records: records.collect(),
-        window,
-    };
-    serde_json::to_vec(&event).expect("text and numbers")
+    let mut shared = br#","eventName":"aws:kinesis:record","invokeIdentityArn":"#.to_vec();
+    write_string(&role, &mut shared);
+    shared.extend_from_slice(br#","awsRegion":"#);
+    write_string(&batch.source.region, &mut shared);
+    shared.extend_from_slice(br#","eventSourceARN":"#);
+    write_string(&batch.source.stream_arn, &mut shared);
+    let mut event = Vec::with_capacity(batch.records.iter().map(kinesis_record_bytes).sum());
+    event.extend_from_slice(br#"{"Records":["#);
+    for (index, record) in batch.records.iter().enumerate() {
+        if index > 0 {
+            event.push(b',');
+        }
+        write_record(record, &shared, &mut event);
+    }
+    event.push(b']');
+    match window {
+        None => event.push(b'}'),
+        Some(window) => {
+            let start = event.len();
+            serde_json::to_writer(&mut event, &window).expect("text and numbers");
+            // Its fields are those of the event.
+            event[start] = b',';
+        }
+    }
+    event
+}
+
+/// `shared` has the last fields, which are the same for all records.
+fn write_record(record: &UserRecord, shared: &[u8], event: &mut Vec<u8>) {
+    event.extend_from_slice(br#"{"kinesis":{"kinesisSchemaVersion":"1.0","partitionKey":"#);
+    write_string(record.partition_key.as_deref().unwrap_or_default(), event);
+    event.extend_from_slice(br#","sequenceNumber":"#);
+    write_string(&record.sequence_number, event);
+    event.extend_from_slice(br#","data":""#);
+    STANDARD.encode_append(&record.data, event);
+    event.extend_from_slice(br#"","approximateArrivalTimestamp":"#);
+    serde_json::to_writer(&mut *event, &seconds(record.arrival_millis())).expect("a number");
+    event.extend_from_slice(br#"},"eventSource":"aws:kinesis","eventVersion":"1.0","eventID":"#);
+    let id = [record.shard.as_str(), ":", record.sequence_number.as_str()];
+    write_string(&id.concat(), event);
+    event.extend_from_slice(shared);
+    event.push(b'}');
 }
 
 /// The account in the ARN of the stream.
@@ -151,7 +137,11 @@ pub(crate) enum ItemFailures {
 /// Source: <https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html>
 pub(crate) fn item_failures(batch: &Batch<'_>, body: &[u8]) -> Option<ItemFailures> {
     let response: Value = serde_json::from_slice(body).unwrap_or_default();
-    let failures = response.get("batchItemFailures")?.as_array()?;
+    let failures = match response.get("batchItemFailures")? {
+        Value::Null => return None,
+        Value::Array(failures) => failures,
+        _ => return Some(ItemFailures::All),
+    };
     let offset = |failure: &Value| {
         let number = failure.get("itemIdentifier")?.as_str()?;
         let mut records = batch.records.iter();
@@ -230,6 +220,10 @@ mod tests {
             (b"\"done\"".to_vec(), None),
             (failures(json!([])), None),
             (failures(json!(null)), None),
+            (
+                failures(json!({ "itemIdentifier": "12" })),
+                Some(ItemFailures::All),
+            ),
             (
                 failures(json!([{ "itemIdentifier": "12" }])),
                 Some(ItemFailures::From(1)),

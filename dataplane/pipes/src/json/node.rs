@@ -136,5 +136,18 @@ impl<'a> Node<'a> {
 
 /// Appends a JSON string.
 pub(crate) fn write_string(text: &str, output: &mut Vec<u8>) {
-    serde_json::to_writer(output, text).expect("a vector takes everything");
+    // Without an early exit, the compiler checks many bytes at a time.
+    let is_special = |byte: u8| matches!(byte, ..0x20 | b'"' | b'\\');
+    if text
+        .bytes()
+        .fold(0, |any, byte| any | u8::from(is_special(byte)))
+        != 0
+    {
+        serde_json::to_writer(output, text).expect("a vector takes everything");
+    } else {
+        output.reserve(text.len() + 2);
+        output.push(b'"');
+        output.extend_from_slice(text.as_bytes());
+        output.push(b'"');
+    }
 }

@@ -87,14 +87,16 @@ impl<'a> Number<'a> {
         // Programs print a double with up to 17 digits, and do not agree on the last one.
         let is_short = self.length() <= 15 || self.length() <= 17 && self.point <= 12;
         let value: f64 = self.text.parse().ok()?;
-        (is_short && value.is_normal() || self.is_text_of(&value)).then_some(value)
+        (self.length() == 0 || is_short && value.is_normal() || self.is_text_of(&value))
+            .then_some(value)
     }
 
     /// The same for a float. A double that a program has printed becomes the nearest float, if that keeps two decimal places.
     pub(crate) fn to_f32(self) -> Option<f32> {
         let is_short = self.length() <= 6 || self.length() <= 17 && self.point <= 5;
         let value: f32 = self.text.parse().ok()?;
-        (is_short && value.is_normal() || self.is_text_of(&value)).then_some(value)
+        (self.length() == 0 || is_short && value.is_normal() || self.is_text_of(&value))
+            .then_some(value)
     }
 
     /// Whether `value` prints as this number: in its shortest form, or with as many digits.

@@ -16,6 +16,8 @@ use crate::json::{Kind, Node, Number};
 
 /// The characters of a value in the reason of a rejection.
 const QUOTED_MAX: usize = 60;
+/// Of an array of PostgreSQL.
+const DIMENSIONS_MAX: usize = 6;
 
 /// Who reads the values. A database knows more spellings, so it judges the text that is not understood here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,13 +104,16 @@ impl<'a> Converter<'a> {
             (DataType::Json, _) => Some(Value::Json(node)),
             (DataType::List(_), Kind::List)
             | (DataType::Map(_) | DataType::Struct(_), Kind::Object) => {
-                return self.nested(column, node, notation);
+                return self.nested(column, node, notation, DIMENSIONS_MAX);
             }
             (_, Kind::String) => node.text().and_then(|text| self.text(kind, text, notation)),
             (DataType::Text | DataType::VarChar(_) | DataType::VarBytes(_), _) => {
                 parse(kind, node.line(), notation)
             }
             (DataType::Boolean, _) if self.reader != Reader::File => Some(Value::Json(node)),
+            (DataType::Time, _) if self.reader != Reader::File && notation.unit.is_none() => {
+                Some(Value::Json(node))
+            }
             (DataType::Binary | DataType::Fixed(_), _) => None,
             _ => parse(kind, Cow::Borrowed(node.raw()), notation),
         };
@@ -120,12 +125,18 @@ impl<'a> Converter<'a> {
         column: &'a Column,
         node: Node<'a>,
         notation: Notation,
+        dimensions: usize,
     ) -> Result<Value<'a>, RecordError> {
         let before = self.unmapped.len();
         let value = match &column.kind {
             DataType::List(element) => {
-                let elements = node.elements().map(Found::Node);
-                let values = elements.map(|found| self.convert(element, found, notation));
+                let values = node.elements().map(|node| match node.kind() {
+                    // An array of PostgreSQL has several dimensions.
+                    Kind::List if self.reader == Reader::Postgres && dimensions > 1 => {
+                        self.nested(column, node, notation, dimensions - 1)
+                    }
+                    _ => self.convert(element, Found::Node(node), notation),
+                });
                 values.collect::<Result<_, _>>().map(Value::List)
             }
             DataType::Map(entry) => {
@@ -171,7 +182,15 @@ impl<'a> Converter<'a> {
             (_, DataType::Timestamp) => {
                 !is_number() && time::parse(&text, notation.unit).is_none_or(|it| !it.has_offset)
             }
-            (_, DataType::Date) => !is_number() && time::parse(&text, notation.unit).is_none(),
+            (_, DataType::LocalTimestamp) => match time::parse(&text, notation.unit) {
+                Some(parsed) => !is_number() && !parsed.has_offset,
+                None => !is_number() && !time::may_have_zone(&text),
+            },
+            (_, DataType::Date) => {
+                let loses_time = time::has_time_of_day(&text) && !notation.rounds;
+                !is_number() && time::parse(&text, notation.unit).is_none() && !loses_time
+            }
+            (_, DataType::Time) => notation.unit.is_none() && !time::may_have_zone(&text),
             (_, DataType::Boolean | DataType::Binary) => true,
             (_, DataType::VarChar(_) | DataType::VarBytes(_)) | (Reader::Redshift, _) => false,
             (Reader::Postgres, _) => !is_number(),
@@ -179,15 +198,20 @@ impl<'a> Converter<'a> {
         if is_for_database {
             return Some(Value::Text(text));
         }
+        // "202601" is a month or a date, and hardly a day in the year 2524.
+        if *kind == DataType::Date && notation.unit.is_none() && time::is_day_count(&text) {
+            return None;
+        }
         parse(kind, text, notation)
     }
 
     fn time(&self, kind: &DataType, time: DateTime) -> Option<Value<'a>> {
         let millis = time.duration_since(EPOCH).as_millis();
         match kind {
-            DataType::Timestamp | DataType::TimestampNanos | DataType::Json => {
-                Some(Value::Timestamp(time))
-            }
+            DataType::Timestamp
+            | DataType::LocalTimestamp
+            | DataType::TimestampNanos
+            | DataType::Json => Some(Value::Timestamp(time)),
             DataType::Date => Some(Value::Date(time.date())),
             DataType::BigInt => millis.try_into().ok().map(Value::Integer),
             _ => self.text(kind, format!("{time}Z").into(), Notation::default()),
@@ -270,7 +294,9 @@ fn parse<'a>(kind: &DataType, text: Cow<'a, str>, notation: Notation) -> Option<
         }
         DataType::Date => Value::Date(time::parse_date(&text, notation.unit)?),
         DataType::Time => Value::Time(time::parse_time_of_day(&text, notation.unit)?),
-        DataType::Timestamp => Value::Timestamp(time::parse(&text, notation.unit)?.time),
+        DataType::Timestamp | DataType::LocalTimestamp => {
+            Value::Timestamp(time::parse(&text, notation.unit)?.time)
+        }
         DataType::TimestampNanos => {
             let time = time::parse(&text, notation.unit)?.time;
             i64::try_from(time.duration_since(EPOCH).as_nanos()).ok()?;

@@ -31,6 +31,8 @@ pub(crate) enum DataType {
     Date,
     Time,
     Timestamp,
+    /// A database's timestamp without a time zone. It gets times in UTC.
+    LocalTimestamp,
     /// In 64 bits, so between the years 1677 and 2262.
     TimestampNanos,
     /// Any value as it is. Also a type that only the database knows.
@@ -144,6 +146,7 @@ impl DataType {
             let length = arguments(text, "character varying");
             length.or(arguments(text, "character"))?.parse().ok()
         };
+        let is_local = text.ends_with(" without time zone");
         match text {
             "boolean" => Self::Boolean,
             "smallint" => Self::SmallInt,
@@ -154,7 +157,13 @@ impl DataType {
             "text" | "character varying" => Self::Text,
             "bytea" => Self::Binary,
             "date" => Self::Date,
+            _ if text.ends_with("[]") => match Self::of_sql(&text[..text.len() - 2]) {
+                Self::Json => Self::Json,
+                element => Self::List(Column::optional("element", element).into()),
+            },
+            _ if text.starts_with("timestamp") && is_local => Self::LocalTimestamp,
             _ if text.starts_with("timestamp") && text.ends_with(" time zone") => Self::Timestamp,
+            _ if text.starts_with("time") && is_local => Self::Time,
             _ => (arguments(text, "numeric").and_then(decimal))
                 .or_else(|| length().map(Self::VarChar))
                 .unwrap_or(Self::Json),
@@ -207,7 +216,7 @@ impl fmt::Display for DataType {
             Self::Fixed(length) => return write!(f, "{length} bytes as Base64 or hexadecimal text"),
             Self::Date => "a date without a time of day, such as 2026-01-31",
             Self::Time => "a time of day, such as 12:00:00",
-            Self::Timestamp | Self::TimestampNanos => {
+            Self::Timestamp | Self::LocalTimestamp | Self::TimestampNanos => {
                 "a time such as 2026-01-31T12:00:00Z, or an epoch number (set epochUnit for times before 1980)"
             }
             Self::List(_) => "a list",

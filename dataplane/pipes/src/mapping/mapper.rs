@@ -1,6 +1,7 @@
 //! Finds the value of each column in a document.
 
 use std::borrow::Cow;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use anabranch_crds::pipe::{Mapping, Metadata};
 
@@ -10,9 +11,12 @@ use super::{Column, Columns, Found, Source, Value};
 use crate::batch::UserRecord;
 use crate::decode::RecordError;
 
+static IDS: AtomicU64 = AtomicU64::new(0);
+
 /// The columns of a table, with `spec.mapping`.
 #[derive(Debug)]
 pub(crate) struct Mapper {
+    id: u64,
     columns: Columns,
     /// For each column. Without a source, it takes the field with its name.
     sources: Vec<Option<Source>>,
@@ -73,11 +77,17 @@ impl Mapper {
             sources[index] = Some(Source::new(name, source));
         }
         Ok(Self {
+            id: IDS.fetch_add(1, Ordering::Relaxed),
             keeps_data: sources.contains(&Some(Source::Metadata(Metadata::Data))),
             columns,
             sources,
             reader,
         })
+    }
+
+    /// Unique in the process.
+    pub(crate) fn id(&self) -> u64 {
+        self.id
     }
 
     pub(crate) fn columns(&self) -> &[Column] {

@@ -102,6 +102,9 @@ fn times_are_read_in_each_spelling_and_unit() {
         timestamp | "2026-01-31T12:00[Europe/Berlin]" | -
         timestamp | "2026-01-31 12:00:00 CET" | -
         timestamp | "2026-02-30T00:00:00Z" | -
+        timestamp | "Sat, 31 Jan 2026 12:00:00 +0500" | "2026-01-31T07:00:00.000000Z"
+        timestamp | "Sat, 31 Jan 2026 12:00:00 GMT" | "2026-01-31T12:00:00.000000Z"
+        date | "202601" | -
         date | 20260131 | "2026-01-31"
         date | 20484 | "2026-01-31"
         date | 1769817600000 | "2026-01-31"
@@ -139,6 +142,18 @@ fn a_database_judges_only_what_it_would_not_round() {
         timestamp without time zone | "infinity" | "infinity"
         timestamp without time zone | "2026-01-31T12:00+01" | "2026-01-31T11:00:00.000000Z"
         timestamp with time zone[] | ["now"] | ["now"]
+        timestamp with time zone[] | [[1760101012],[null]] | [["2025-10-10T12:56:52.000000Z"],[null]]
+        numeric(4,2)[] | [0.001] | -
+        integer[] | "{1,2}" | "{1,2}"
+        uuid[] | [1] | [1]
+        timestamp without time zone | "31/Jan/2026:12:00:00 +0500" | "2026-01-31T07:00:00.000000Z"
+        timestamp without time zone | "2026-01-31 12:00:00 PST" | -
+        timestamp without time zone | "January 31 2026 11:30 PM" | "January 31 2026 11:30 PM"
+        timestamp with time zone | "2026-01-31 12:00:00 PST" | "2026-01-31 12:00:00 PST"
+        date | "Jan 31 2026 23:30" | -
+        date | "Jan 31 2026 00:00" | "Jan 31 2026 00:00"
+        time without time zone | "12:00:00+05:00" | -
+        time without time zone | "4:05 PM" | "4:05 PM"
         boolean | "yes" | "yes"
     "#;
     assert_table(table, |kind| {

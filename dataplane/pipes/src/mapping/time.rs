@@ -6,6 +6,7 @@ use std::ops::Range;
 use anabranch_crds::pipe::EpochUnit;
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time, date};
+use jiff::fmt::strtime;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 
@@ -21,6 +22,14 @@ const UNAMBIGUOUS: Range<i128> = 315_532_800..10_000_000_000;
 /// Smaller numbers in a date column count days, as in Avro and Debezium.
 const DAYS_MAX: u64 = 3_000_000;
 
+/// The access logs of Apache and nginx, and the headers of mail and HTTP.
+const MONTH_NAME_FORMATS: [&str; 2] = ["%d/%b/%Y:%H:%M:%S %z", "%a, %d %b %Y %H:%M:%S %z"];
+/// The words in a time that name no other time zone than UTC. Days and months count by their first three letters.
+const NEUTRAL_WORDS: [&str; 28] = [
+    "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec", "mon",
+    "tue", "wed", "thu", "fri", "sat", "sun", "am", "pm", "ad", "bc", "at", "t", "z", "utc", "gmt",
+];
+
 /// A time, and whether its text said in which time zone it is.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Parsed {
@@ -33,21 +42,20 @@ pub(crate) fn event_time(
     record: &UserRecord,
     path: Option<&FieldPath>,
     unit: Option<EpochUnit>,
-) -> Result<Option<jiff::Timestamp>, RecordError> {
+) -> Result<Option<DateTime>, RecordError> {
     let Some(path) = path else {
         let millis = record
             .approximate_arrival_timestamp
             .map(anabranch_wire::Timestamp::as_millis);
-        return Ok(millis.and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok()));
+        return Ok(millis.and_then(of_millis));
     };
     let node = path.find(record.object()?);
     let Some(node) = node.filter(|node| node.kind() != Kind::Null) else {
         return Ok(None);
     };
     let time = scalar(node).and_then(|text| parse(&text, unit));
-    let time = time.and_then(|parsed| Offset::UTC.to_timestamp(parsed.time).ok());
     let error = || misfit(&path.to_string(), node.raw(), &DataType::Timestamp);
-    time.map(Some).ok_or_else(error)
+    time.map(|parsed| Some(parsed.time)).ok_or_else(error)
 }
 
 /// The text of a number or a string.
@@ -70,15 +78,16 @@ pub(super) fn parse(text: &str, unit: Option<EpochUnit>) -> Option<Parsed> {
             time,
             has_offset: true,
         }),
-        None => parse_iso(text).or_else(|| parse_iso(&normalize(text)?)),
+        None => (parse_iso(text))
+            .or_else(|| parse_iso(&normalize(text)?))
+            .or_else(|| parse_with_month_name(text)),
     }
 }
 
 /// `None` for a time that is not midnight, of which a date would lose a part.
 pub(super) fn parse_date(text: &str, unit: Option<EpochUnit>) -> Option<Date> {
-    let days = text.parse::<i64>().ok().filter(|_| unit.is_none());
-    if let Some(days) = days.filter(|days| days.unsigned_abs() < DAYS_MAX) {
-        let duration = SignedDuration::from_hours(days * 24);
+    if unit.is_none() && is_day_count(text) {
+        let duration = SignedDuration::from_hours(text.parse::<i64>().ok()? * 24);
         return EPOCH.date().checked_add(duration).ok();
     }
     // Midnight in any time zone is that day.
@@ -88,6 +97,30 @@ pub(super) fn parse_date(text: &str, unit: Option<EpochUnit>) -> Option<Date> {
     }
     let time = parse(text, unit)?.time;
     (time.time() == Time::midnight()).then(|| time.date())
+}
+
+/// Whether text in an unknown spelling may have an offset or a time zone. A database would drop that for a local time.
+pub(super) fn may_have_zone(text: &str) -> bool {
+    let Some((_, after_hour)) = text.split_once(':') else {
+        return false;
+    };
+    let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
+    let is_neutral = |word: &str| {
+        let start = &word[..word.len().min(3)];
+        word.is_empty() || (NEUTRAL_WORDS.iter()).any(|it| it.eq_ignore_ascii_case(start))
+    };
+    after_hour.contains(['+', '-']) || !words.all(is_neutral)
+}
+
+/// Whether text in an unknown spelling has a time other than midnight. A database would drop that for a date.
+pub(super) fn has_time_of_day(text: &str) -> bool {
+    let mut times = text.split([' ', 'T']).filter(|word| word.contains(':'));
+    times.any(|time| time.contains(|letter| matches!(letter, '1'..='9')))
+}
+
+/// Whether the text is a count of days, if it is a number.
+pub(super) fn is_day_count(text: &str) -> bool {
+    (text.parse::<i64>()).is_ok_and(|days| days.unsigned_abs() < DAYS_MAX)
 }
 
 /// A number counts microseconds since midnight, unless it has another unit.
@@ -130,6 +163,17 @@ fn parse_iso(text: &str) -> Option<Parsed> {
     Some(Parsed {
         time: local.checked_sub(ahead).ok()?,
         has_offset: offset.is_some(),
+    })
+}
+
+fn parse_with_month_name(text: &str) -> Option<Parsed> {
+    let text = text.replace(" GMT", " +0000");
+    let mut formats = MONTH_NAME_FORMATS.iter();
+    let pieces = formats.find_map(|format| strtime::parse(format, &text).ok())?;
+    let ahead = SignedDuration::from_secs(pieces.offset()?.seconds().into());
+    Some(Parsed {
+        time: pieces.to_datetime().ok()?.checked_sub(ahead).ok()?,
+        has_offset: true,
     })
 }
 

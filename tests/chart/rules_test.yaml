@@ -107,6 +107,20 @@ tests:
               runbook: docs/runbooks/pipe-not-ready.md
               console: /console/pipes
 
+  - name: a pipe whose records expired unread
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_pipe_records_expired_total{namespace="a", pipe="late"}', values: '0x69 6x20'}
+      - {series: 'anabranch_pipe_records_expired_total{namespace="a", pipe="well"}', values: '0x90'}
+    alert_rule_test:
+      - eval_time: 72m
+        alertname: AnabranchPipeRecordsExpired
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pipe: late}
+            exp_annotations:
+              summary: 'Records expired before pipe late read them'
+              runbook: docs/runbooks/pipe-records-expired.md
+              console: /console/pipes
   - name: pipes that give up records, at once, later and never
     interval: 1m
     input_series:

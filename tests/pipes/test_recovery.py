@@ -12,14 +12,17 @@ from pipes.programs import PipeProcess
 from pipes.stand_ins import StandIn, manifests, put
 from pipes.test_control import anabranch
 from pipes.test_dead_letters import ids, to_table
-from pipes.test_formats import call, listed
+from pipes.test_formats import SHARD, call, listed
 from pipes.test_http import endpoint  # noqa: F401
 from types import SimpleNamespace
 
 import psycopg
 import pytest
 
+from harness import kinesis as k
+from harness.clock import Clock, needs_faketime
 from harness.kinesis import eventually
+from harness.server import Server
 
 
 def test_a_request_is_repeated_unchanged_after_a_crash(kinesis, server, make_stream, start_pipe):
@@ -107,6 +110,46 @@ def test_a_pipe_into_a_locked_table_does_not_say_that_it_runs(kinesis, server, m
         eventually(lambda: "waiting for the target" in listed(server, stream)["State"], seconds=30, what="the wait")
     eventually(lambda: listed(server, stream)["State"] == "running", what="the end of the wait")
     assert ids(postgres, "locked") == [1]
+
+
+@needs_faketime
+def test_records_that_expired_unread_are_reported(tmp_path):
+    clock, folder = Clock(tmp_path / "clock"), tmp_path / "manifests"
+    folder.mkdir()
+    pipe = {"to": {"stream": {"name": "copy"}}}
+    with Server("--retention-interval", "200ms", "--manifests", str(folder), "--trust-clock", env=clock.environment()) as server:
+        kinesis = k.client(server)
+        for name in ("late", "copy"):
+            kinesis.create_stream(StreamName=name, ShardCount=1)
+            k.wait_active(kinesis, name)
+        put(kinesis, "late", "0", "1")
+
+        def restart(offset: str, *, is_paused: bool) -> None:
+            server.stop()
+            (folder / "pipe.yaml").write_text(manifests({"late": pipe | {"paused": is_paused}}))
+            clock.set(offset)
+            server.start()
+
+        restart("+0", is_paused=False)
+        eventually(lambda: 'anabranch_pipe_records_sent_total{pipe="late"} 2' in server.metrics(), what="two copies")
+        restart("+0", is_paused=True)
+        put(kinesis, "late", "2", "3", "4")
+        restart("+25h", is_paused=True)
+        eventually(lambda: k.read_stream(kinesis, "late") == {SHARD: []}, what="the end of the retention")
+        put(kinesis, "late", "5")
+        restart("+25h", is_paused=False)
+        eventually(lambda: 'anabranch_pipe_records_expired_total{pipe="late"} 3' in server.metrics(), what="the count")
+        eventually(lambda: f"3 records of {SHARD} expired" in anabranch(server, "status", "late"), what="the last error")
+        assert "records lost" in server.log()
+
+
+def test_a_stopped_pipe_has_no_shard_with_a_worker(server, make_stream, start_pipe, endpoint):  # noqa: F811
+    stream = make_stream()
+    pipe = start_pipe(manifests({stream: {"to": {"http": {"url": endpoint.url}}}}))
+    eventually(lambda: "1 of 1" in anabranch(server, "status", stream), what="the worker")
+    pipe.stop()
+    eventually(lambda: "0 of 1" in anabranch(server, "status", stream), what="no worker")
+    assert "Start a worker" in anabranch(server, "status", stream)
 
 
 class Relay:

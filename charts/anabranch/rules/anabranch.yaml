@@ -78,6 +78,15 @@ groups:
           summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
           runbook: docs/runbooks/pipe-dead-letters.md
           console: '/console/pipes'
+      - alert: AnabranchPipeRecordsExpired
+        expr: |
+          sum by (namespace, pipe) (increase(anabranch_pipe_records_expired_total[1h])) > 0
+          or sum by (namespace, pipe) (anabranch_pipe_records_expired_total unless anabranch_pipe_records_expired_total offset 1h) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Records expired before pipe {{ $labels.pipe }} read them'
+          runbook: docs/runbooks/pipe-records-expired.md
+          console: '/console/pipes'
       - alert: AnabranchHotKey
         expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
         for: 2m

@@ -1,12 +1,14 @@
 //! What a pipe does and what is wrong, for its status, the log and the command line.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use anabranch_wire::pipe_state::{RecordId, STARTING, StoredPipeHealth};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+use tracing::error;
 
 use crate::configured::ConfiguredPipe;
 use crate::spread::Load;
@@ -42,6 +44,10 @@ struct Facts {
     sent: u64,
     /// Records that were dead-lettered or discarded.
     given_up: u64,
+    /// Records that expired unread.
+    expired: u64,
+    /// The ordinal up to which those of each shard are counted. A restart finds the same gap again.
+    expired_until: BTreeMap<String, u64>,
     /// Batches that are being processed.
     batches: u32,
     /// The sum of the processing times of all batches until `batches` last changed.
@@ -285,6 +291,30 @@ impl PipeReport {
 
     pub(crate) fn given_up(&self, records: u64) {
         self.lock().given_up += records;
+    }
+
+    /// Notes that records of a shard have expired unread: those with these ordinals, or an unknown number.
+    pub(crate) fn expired(&self, pipe: &str, shard: &str, ordinals: Option<Range<u64>>) {
+        let mut facts = self.lock();
+        let what = match ordinals {
+            None => format!("{shard} expired before the pipe had read it to its end"),
+            Some(Range { start, end }) => {
+                let counted = facts.expired_until.insert(shard.to_owned(), end);
+                let count = end.saturating_sub(start.max(counted.unwrap_or(0)));
+                if count == 0 {
+                    return;
+                }
+                facts.expired += count;
+                format!("{count} records of {shard} expired before the pipe read them")
+            }
+        };
+        error!(pipe, problem = what, "records lost");
+        facts.last_error = Some((SystemTime::now(), what));
+    }
+
+    /// Records that expired before this worker read them.
+    pub fn expired_records(&self) -> u64 {
+        self.lock().expired
     }
 
     /// Takes the result of `Target::unmapped`.

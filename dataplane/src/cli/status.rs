@@ -265,12 +265,15 @@ fn pipes(pipes: &[Pipe]) -> String {
             format!("{}{}", mark(pipe.level), pipe.state),
         ]
     });
-    let unmapped = pipes.iter().filter_map(|pipe| {
-        let sentence = pipe.unmapped.as_ref()?;
-        Some(format!("{}: {sentence}", pipe.pipe_name))
+    let notes = pipes.iter().flat_map(|pipe| {
+        // Otherwise the state has the error.
+        let error = pipe.last_error.as_ref().filter(|_| pipe.level == Level::Ok);
+        let error = error.map(|it| format!("last error at {it}"));
+        let notes = error.into_iter().chain(pipe.unmapped.clone());
+        notes.map(|note| format!("{}: {note}", pipe.pipe_name))
     });
     let lines = [table(&["PIPE", "TO", "RATE", "STATE"], rows)];
-    let lines: Vec<String> = lines.into_iter().chain(unmapped).collect();
+    let lines: Vec<String> = lines.into_iter().chain(notes).collect();
     lines.join("\n")
 }
 

@@ -18,6 +18,7 @@ struct PipeMetrics {
     sent: IntCounterVec,
     given_up: IntCounterVec,
     unmapped: IntCounterVec,
+    expired: IntCounterVec,
 }
 
 impl PipeMetrics {
@@ -39,6 +40,10 @@ impl PipeMetrics {
             "anabranch_pipe_unmapped_fields_total",
             "Fields of delivered records that the target has no column for",
         );
+        let expired = Opts::new(
+            "anabranch_pipe_records_expired_total",
+            "Records that the retention deleted before the pipe read them",
+        );
         let pipes = IntGauge::new("anabranch_worker_pipes", "Pipes that this worker runs")?;
         registry.register(Box::new(pipes.clone()))?;
         let metrics = Self {
@@ -47,11 +52,13 @@ impl PipeMetrics {
             sent: IntCounterVec::new(sent, labels)?,
             given_up: IntCounterVec::new(given_up, labels)?,
             unmapped: IntCounterVec::new(unmapped, labels)?,
+            expired: IntCounterVec::new(expired, labels)?,
         };
         registry.register(Box::new(metrics.ready.clone()))?;
         registry.register(Box::new(metrics.sent.clone()))?;
         registry.register(Box::new(metrics.given_up.clone()))?;
         registry.register(Box::new(metrics.unmapped.clone()))?;
+        registry.register(Box::new(metrics.expired.clone()))?;
         Ok(metrics)
     }
 
@@ -61,6 +68,7 @@ impl PipeMetrics {
         self.sent.reset();
         self.given_up.reset();
         self.unmapped.reset();
+        self.expired.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
         let running = reports.values().filter(|it| it.role() != PipeRole::None);
         self.pipes
@@ -76,6 +84,8 @@ impl PipeMetrics {
             given_up.inc_by(health.given_up);
             let unmapped = self.unmapped.with_label_values(labels);
             unmapped.inc_by(health.unmapped);
+            let expired = self.expired.with_label_values(labels);
+            expired.inc_by(report.expired_records());
         }
     }
 }

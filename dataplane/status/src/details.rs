@@ -10,6 +10,7 @@ use anabranch_wire::Action;
 use crate::history::reshards;
 use crate::hot_keys::hottest_keys;
 use crate::overview::{consumers, recent_histories, shards, status};
+use crate::pipes::forget_stopped_workers;
 use crate::shapes::{Autoscaling, ScheduledWindow, StreamDetails};
 use crate::{Readers, Sources, traffic};
 
@@ -24,8 +25,9 @@ pub async fn describe_stream(
     let (histories, servers) = tokio::join!(histories, sources.server_problems(&readers));
     let shards = shards(sources, stream, &histories);
     let lags: Vec<_> = readers.lags.iter().collect();
-    let consumers = consumers(&lags);
+    let mut consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
+    forget_stopped_workers(&mut consumers, &pipes);
     let (mut status, problems) = status(
         sources, stream, &histories, &shards, &consumers, &pipes, &servers,
     )

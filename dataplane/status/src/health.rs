@@ -5,6 +5,7 @@ use std::time::Duration;
 use anabranch_catalog::autoscaler::ScalingReport;
 use anabranch_domain::catalog::StreamStatus;
 
+use crate::pipes::NO_WORKER;
 use crate::shapes::{
     Consumer, ConsumerKind, Health, Level, Pipe, Problem, Rates, Screen, ShardStatus,
 };
@@ -159,6 +160,11 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
         (
             format!("Pipe {name} is blocked by a record that its target rejects."),
             "Correct the target or the function, or skip the record.",
+        )
+    } else if pipe.state == NO_WORKER {
+        (
+            format!("Pipe {name}: {NO_WORKER}."),
+            "Start a worker, or delete the pipe with `anabranch pipe delete`.",
         )
     } else {
         (

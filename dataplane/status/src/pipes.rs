@@ -11,10 +11,12 @@ use anabranch_wire::pipe_state::{
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use crate::overview::shape;
-use crate::shapes::{Level, Pipe};
+use crate::shapes::{Consumer, ConsumerKind, Level, Pipe};
 
 /// A worker that has not shown for this time that it runs has crashed. Workers do so every 3 s, by their own clocks.
-const LOST_AFTER: Duration = Duration::from_mins(1);
+const LOST_AFTER: Duration = Duration::from_secs(20);
+/// The state of a pipe whose lease no running worker has.
+pub(crate) const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 
 /// The pipes in `entries`, which has those with the prefixes `health/`, `lease/`, `paused/` and `worker/`.
 pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec<Pipe> {
@@ -61,8 +63,7 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             };
             (level, health.state)
         } else {
-            let text = "no worker runs this pipe, so its records wait";
-            (Level::Warning, text.to_owned())
+            (Level::Warning, NO_WORKER.to_owned())
         };
         Pipe {
             pipe_name: name.to_owned(),
@@ -79,6 +80,22 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
         }
     });
     pipes.collect()
+}
+
+/// A position names the worker that stored it, also after that worker has stopped.
+pub(crate) fn forget_stopped_workers(consumers: &mut [Consumer], pipes: &[Pipe]) {
+    let is_stopped = |name: &str| {
+        pipes
+            .iter()
+            .any(|it| it.pipe_name == name && it.state == NO_WORKER)
+    };
+    for consumer in consumers {
+        if consumer.kind == ConsumerKind::Pipe && is_stopped(&consumer.consumer_name) {
+            for shard in &mut consumer.shards {
+                shard.owner = None;
+            }
+        }
+    }
 }
 
 /// Stands in for a health entry of another release, so that its pipe stays in the list.

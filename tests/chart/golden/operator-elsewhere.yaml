@@ -305,6 +305,15 @@ data:
               summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
               runbook: docs/runbooks/pipe-dead-letters.md
               console: '/console/pipes'
+          - alert: AnabranchPipeRecordsExpired
+            expr: |
+              sum by (namespace, pipe) (increase(anabranch_pipe_records_expired_total[1h])) > 0
+              or sum by (namespace, pipe) (anabranch_pipe_records_expired_total unless anabranch_pipe_records_expired_total offset 1h) > 0
+            labels: {severity: warning}
+            annotations:
+              summary: 'Records expired before pipe {{ $labels.pipe }} read them'
+              runbook: docs/runbooks/pipe-records-expired.md
+              console: '/console/pipes'
           - alert: AnabranchHotKey
             expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
             for: 2m
@@ -1054,7 +1063,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 03b976b9de1291a614e6b84a83bf53c7de13d5947009384cd34bdc47c29eaadb
+        checksum/config: 979389909b8007b579ea782516abbdd24203ee3c060640687f611ea40afd4124
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

@@ -3,8 +3,10 @@
 //! **Invariant:** the changes of one moment are stored in one write. So the stored positions and the stored plan always fit.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use anabranch_consumers::Lease as ShardPosition;
+use anabranch_domain::SequenceNumber;
 use anabranch_wire::Text;
 use anabranch_wire::pipe_state::{FILES, PipeEntries};
 use serde_json::{Value, json};
@@ -36,6 +38,10 @@ struct ShardLedger {
     lanes: Vec<LaneMarks>,
     confirmed: Option<Confirmed>,
     is_ended: bool,
+    /// The ordinal of the next record. Ordinals count the records of a shard without gaps.
+    next_ordinal: Option<u64>,
+    /// The ordinals of records that expired unread, until they are reported.
+    expired: Option<Range<u64>>,
     /// The version of the last change, if that is not stored.
     changed: Option<u64>,
 }
@@ -124,8 +130,13 @@ impl Ledger {
         resume: Resume,
         stored: Option<&StoredPosition>,
     ) {
+        let next_ordinal = resume.floor().and_then(|floor| {
+            Some(ordinal(&floor.sequence_number)? + u64::from(floor.within.is_none()))
+        });
         let mut opened = ShardLedger {
             start,
+            next_ordinal,
+            expired: None,
             progress: Progress::after(resume.position),
             lanes: resume.lanes,
             confirmed: resume.confirmed,
@@ -142,14 +153,30 @@ impl Ledger {
 
     /// Notes records that were read, each with the number of its user records that are on their way.
     pub(super) fn read(&mut self, shard: &Text, records: Vec<(Text, usize)>) {
-        if records.is_empty() {
+        let (Some((first, _)), Some((last, _))) = (records.first(), records.last()) else {
             return;
+        };
+        if let Some(shard) = self.shards.get_mut(shard) {
+            let gap = shard.next_ordinal.zip(ordinal(first));
+            if let Some((start, end)) = gap.filter(|(start, end)| start < end) {
+                let earlier = shard.expired.take().map_or(0, |it| it.end - it.start);
+                shard.expired = Some(start - earlier..end);
+            }
+            shard.next_ordinal = ordinal(last).map(|it| it + 1);
         }
         self.move_position(shard, |progress| {
             for (sequence_number, user_records) in records {
                 progress.add(sequence_number, user_records);
             }
         });
+    }
+
+    /// Takes the shards with records that expired unread, each with a range of as many ordinals.
+    pub(super) fn take_expired(&mut self) -> Vec<(Text, Range<u64>)> {
+        let shards = self.shards.iter_mut();
+        shards
+            .filter_map(|(id, it)| Some((id.clone(), it.expired.take()?)))
+            .collect()
     }
 
     /// Notes that `count` user records take the place of one. With 0, it is dropped or dead-lettered.
@@ -315,6 +342,11 @@ impl Ledger {
             }
         }
     }
+}
+
+fn ordinal(sequence_number: &str) -> Option<u64> {
+    let number = sequence_number.parse::<SequenceNumber>();
+    number.ok().map(|it| it.ordinal())
 }
 
 /// One write.

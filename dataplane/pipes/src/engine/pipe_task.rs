@@ -19,7 +19,7 @@ use super::ledger::Ledger;
 use super::replay_task;
 use super::run::{Run, Stop, Tasks, within};
 use super::services::Services;
-use super::shards::{Membership, OPEN_TIMEOUT, Shards};
+use super::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
 use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
 use crate::report::{Cause, PipeReport};
@@ -224,6 +224,7 @@ async fn store_positions(run: Arc<Run>) -> Result<(), Stop> {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         run.tasks.unless_stopped(ticks.tick()).await?;
+        report_expired(&run);
         run.journal.flush().await?;
     }
 }

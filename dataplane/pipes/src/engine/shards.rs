@@ -64,6 +64,13 @@ struct Ready {
     position: Position,
 }
 
+pub(super) fn report_expired(run: &Run) {
+    let expired = run.journal.ledger().take_expired();
+    for (shard, ordinals) in expired {
+        run.report.expired(&run.source.pipe, &shard, Some(ordinals));
+    }
+}
+
 impl Shards {
     pub(super) fn new(
         run: Arc<Run>,
@@ -158,6 +165,7 @@ impl Shards {
     }
 
     async fn end(&mut self, shards: &[Text]) -> Result<(), Stop> {
+        report_expired(&self.run);
         for shard in shards {
             if !self.run.journal.ledger().end(shard) {
                 let problem = format!("{shard} has ended with unfinished records");
@@ -217,6 +225,9 @@ impl Shards {
             if stream == self.builder.stream && !(is_mine && has_expired(shard, listed)) {
                 stored.insert(shard.to_owned(), position);
             } else if is_mine && without_time(stream) == name {
+                if stream == self.builder.stream && !position.is_ended() {
+                    self.run.report.expired(&self.builder.pipe, shard, None);
+                }
                 self.remove(&key);
             }
         }

@@ -66,7 +66,7 @@ pub use issuer_keys::issuer_keys;
 pub use kube::Client;
 use kube::ResourceExt;
 pub use operator_lease::{LEASE_DURATION, LEASE_NAME};
-pub use pipes::{PipeObject, Pipes};
+pub use pipes::Pipes;
 pub use pod_addresses::follow_pod_addresses;
 pub use recover::{ShardObjects, ShardOrigin};
 pub use release_tls::follow_tls_removal;

@@ -266,7 +266,16 @@ fn pipes(pipes: &[Pipe]) -> String {
             format!("{}{}", mark(pipe.level), pipe.state),
         ]
     });
-    table(&["PIPE", "TO", "RATE", "STATE"], rows)
+    let notes = pipes.iter().flat_map(|pipe| {
+        // Otherwise the state has the error.
+        let error = pipe.last_error.as_ref().filter(|_| pipe.level == Level::Ok);
+        let error = error.map(|it| format!("last error at {it}"));
+        let notes = error.into_iter().chain(pipe.unmapped.clone());
+        notes.map(|note| format!("{}: {note}", pipe.pipe_name))
+    });
+    let lines = [table(&["PIPE", "TO", "RATE", "STATE"], rows)];
+    let lines: Vec<String> = lines.into_iter().chain(notes).collect();
+    lines.join("\n")
 }
 
 pub(super) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {

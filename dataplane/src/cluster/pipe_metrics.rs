@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use anabranch_net::{ClientTimeouts, Connections};
-use anabranch_pipes::Reports;
+use anabranch_pipes::{PipeRole, Reports};
 use anabranch_process::Admin;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
@@ -18,6 +18,7 @@ struct PipeMetrics {
     sent: IntCounterVec,
     given_up: IntCounterVec,
     unmapped: IntCounterVec,
+    expired: IntCounterVec,
 }
 
 impl PipeMetrics {
@@ -39,6 +40,10 @@ impl PipeMetrics {
             "anabranch_pipe_unmapped_fields_total",
             "Fields of delivered records that the target has no column for",
         );
+        let expired = Opts::new(
+            "anabranch_pipe_records_expired_total",
+            "Records that the retention deleted before the pipe read them",
+        );
         let pipes = IntGauge::new("anabranch_worker_pipes", "Pipes that this worker runs")?;
         registry.register(Box::new(pipes.clone()))?;
         let metrics = Self {
@@ -47,32 +52,40 @@ impl PipeMetrics {
             sent: IntCounterVec::new(sent, labels)?,
             given_up: IntCounterVec::new(given_up, labels)?,
             unmapped: IntCounterVec::new(unmapped, labels)?,
+            expired: IntCounterVec::new(expired, labels)?,
         };
         registry.register(Box::new(metrics.ready.clone()))?;
         registry.register(Box::new(metrics.sent.clone()))?;
         registry.register(Box::new(metrics.given_up.clone()))?;
         registry.register(Box::new(metrics.unmapped.clone()))?;
+        registry.register(Box::new(metrics.expired.clone()))?;
         Ok(metrics)
     }
 
-    /// Takes over what the pipes of this worker report. Pipes that it no longer runs disappear.
+    /// Takes over what the pipes of this worker report. Only the owner of a pipe says whether it is ready.
     fn update(&self, reports: &Reports) {
         self.ready.reset();
         self.sent.reset();
         self.given_up.reset();
         self.unmapped.reset();
+        self.expired.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = reports.values().filter(|it| it.role() != PipeRole::None);
         self.pipes
-            .set(i64::try_from(reports.len()).unwrap_or(i64::MAX));
+            .set(i64::try_from(running.count()).unwrap_or(i64::MAX));
         for (pipe, report) in &*reports {
             let (labels, health) = (&[pipe.as_str()], report.health());
-            let ready = self.ready.with_label_values(labels);
-            ready.set(i64::from(health.is_ready()));
+            if report.is_owner() {
+                let ready = self.ready.with_label_values(labels);
+                ready.set(i64::from(health.is_ready()));
+            }
             self.sent.with_label_values(labels).inc_by(health.sent);
             let given_up = self.given_up.with_label_values(labels);
             given_up.inc_by(health.given_up);
             let unmapped = self.unmapped.with_label_values(labels);
             unmapped.inc_by(health.unmapped);
+            let expired = self.expired.with_label_values(labels);
+            expired.inc_by(report.expired_records());
         }
     }
 }

@@ -6,15 +6,17 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::Timestamp;
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
+    HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, STARTING, StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use crate::overview::shape;
-use crate::shapes::{Level, Pipe};
+use crate::shapes::{Consumer, ConsumerKind, Level, Pipe};
 
 /// A worker that has not shown for this time that it runs has crashed. Workers do so every 3 s, by their own clocks.
-const LOST_AFTER: Duration = Duration::from_mins(1);
+const LOST_AFTER: Duration = Duration::from_secs(20);
+/// The state of a pipe whose lease no running worker has.
+pub(crate) const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 
 /// The pipes in `entries`, which has those with the prefixes `health/`, `lease/`, `paused/` and `worker/`.
 pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec<Pipe> {
@@ -54,13 +56,14 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
         } else if has_worker {
             let level = if health.is_ready {
                 Level::Ok
+            } else if health.state.starts_with(STARTING) {
+                Level::Warning
             } else {
                 Level::Error
             };
             (level, health.state)
         } else {
-            let text = "no worker runs this pipe, so its records wait";
-            (Level::Warning, text.to_owned())
+            (Level::Warning, NO_WORKER.to_owned())
         };
         Pipe {
             pipe_name: name.to_owned(),
@@ -73,9 +76,26 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             rate: health.rate,
             last_error: health.last_error,
             blocked: health.blocked,
+            unmapped: health.unmapped,
         }
     });
     pipes.collect()
+}
+
+/// A position names the worker that stored it, also after that worker has stopped.
+pub(crate) fn forget_stopped_workers(consumers: &mut [Consumer], pipes: &[Pipe]) {
+    let is_stopped = |name: &str| {
+        pipes
+            .iter()
+            .any(|it| it.pipe_name == name && it.state == NO_WORKER)
+    };
+    for consumer in consumers {
+        if consumer.kind == ConsumerKind::Pipe && is_stopped(&consumer.consumer_name) {
+            for shard in &mut consumer.shards {
+                shard.owner = None;
+            }
+        }
+    }
 }
 
 /// Stands in for a health entry of another release, so that its pipe stays in the list.
@@ -88,6 +108,7 @@ fn unreadable(error: &Unreadable) -> StoredPipeHealth {
         rate: None,
         last_error: None,
         blocked: None,
+        unmapped: None,
     }
 }
 
@@ -117,12 +138,15 @@ mod tests {
             ("lease/c".to_owned(), lease(None)),
             ("health/d".to_owned(), health(true, "running")),
             ("lease/d".to_owned(), lease(Some("crashed"))),
+            ("health/e".to_owned(), health(false, "starting")),
+            ("lease/e".to_owned(), lease(Some("w"))),
         ]);
         let pipes = pipes(&entries, &[], now);
         let states = pipes.iter().map(|it| (it.level, it.is_paused));
         let expected = [
             (Level::Ok, false),
             (Level::Error, true),
+            (Level::Warning, false),
             (Level::Warning, false),
             (Level::Warning, false),
         ];

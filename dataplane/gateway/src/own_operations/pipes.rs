@@ -8,7 +8,7 @@ use anabranch_shard_api::StateRequest;
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::pipe_state::{
     HEALTH, LEASES, LIST_PIPE_STATE, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries,
-    UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS, WRITE_PIPE_STATE, WritePipeStateInput,
+    SHARES, UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS, WRITE_PIPE_STATE, WritePipeStateInput,
     error_without_content, state_without_content,
 };
 use anabranch_wire::{Action, ApiError, ErrorKind};
@@ -17,6 +17,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::consumers::unavailable;
+use super::pipe_catalog::api_error;
 use super::{OwnOperation, output, parse};
 use crate::aws_services::{check_permission, send_to_tables};
 use crate::request::authorize::{check_new_stream, check_stream};
@@ -42,7 +43,7 @@ pub(super) async fn state(
     }
     let mut listed: ListPipeStateOutput = parse(&send(services, LIST_PIPE_STATE, body).await?)?;
     for (name, value) in &mut listed.entries {
-        if name.starts_with(HEALTH) {
+        if name.starts_with(HEALTH) || name.starts_with(SHARES) {
             hide_errors(services, caller, value);
         } else if name.starts_with(WINDOWS) {
             // The state of a window is made from records. Its name ends with `ACCOUNT:STREAM:CREATED:SHARD#GENERATION`.
@@ -79,6 +80,10 @@ fn hide_errors(services: &Services, caller: &Caller, health: &mut Value) {
     }
     if let Some(Value::String(error)) = health.get_mut("lastError") {
         *error = error_without_content(error);
+    }
+    // The names of fields come from records.
+    if let Some(health) = health.as_object_mut() {
+        health.remove("unmapped");
     }
 }
 
@@ -130,7 +135,8 @@ pub(super) async fn update(
     send(services, UPDATE_PIPE, body.clone()).await
 }
 
-/// All pipes that have ever run. The error of a target can quote a record, so it needs the permission for `GetRecords`.
+/// All pipes that have ever run, or are in the catalog. The error of a target can quote a record, so it needs the permission for
+/// `GetRecords`.
 pub(super) async fn all(
     services: &Services,
     caller: &Caller,
@@ -153,7 +159,12 @@ pub(super) async fn all(
     {
         hide_errors(services, caller, health);
     }
-    Ok(anabranch_status::pipes(&entries, lags, services.now()))
+    let reported = anabranch_status::pipes(&entries, lags, services.now());
+    let Some(catalog) = &services.pipes else {
+        return Ok(reported);
+    };
+    let objects = catalog.list().await.map_err(api_error)?;
+    Ok(anabranch_status::with_pipe_objects(reported, &objects))
 }
 
 #[derive(Deserialize)]

@@ -30,8 +30,12 @@ const TLS_COMPLAINTS: [&str; 4] = [
     "SSL certificate",
     "SSL-enabled",
 ];
+/// What the services of AWS say about a signature from a wrong clock. They have no code for it.
+const CLOCK_COMPLAINTS: [&str; 2] = ["Signature expired: ", "Signature not yet current: "];
+pub(super) const CHECK_CLOCK: &str = "check the clock of the machine that runs the pipe";
 
 /// A URL that takes POST requests.
+#[derive(Clone)]
 pub(crate) struct HttpEndpoint {
     client: Client,
     url: Url,
@@ -121,6 +125,15 @@ impl HttpEndpoint {
         self
     }
 
+    /// The same with another last part of the path.
+    #[must_use]
+    pub(crate) fn sibling(&self, name: &str) -> Self {
+        Self {
+            url: self.url.join(name).expect("an HTTP URL can be a base"),
+            ..self.clone()
+        }
+    }
+
     /// The URL without its user, password and query.
     pub(crate) fn name(&self) -> String {
         format!("{}{}", self.origin(), self.url.path())
@@ -176,11 +189,15 @@ pub(super) async fn exchange(
 /// Names only the origin, because the path of a webhook is often its token.
 fn failure(error: reqwest::Error) -> DeliveryError {
     let origin = error.url().map(|url| url.origin().ascii_serialization());
-    let message = describe(&error.without_url());
-    connection_failure(match origin {
-        Some(origin) => format!("{origin}: {message}"),
-        None => message,
-    })
+    let error = error.without_url();
+    let message = describe(&error);
+    connection_failure(
+        &error,
+        match origin {
+            Some(origin) => format!("{origin}: {message}"),
+            None => message,
+        },
+    )
 }
 
 impl HttpResponse {
@@ -209,6 +226,9 @@ impl HttpResponse {
         match self.status.as_u16() {
             400 if TLS_COMPLAINTS.iter().any(|it| message.contains(it)) => {
                 wrong(format!("{message}: check the scheme of the URL, and tls"))
+            }
+            403 if CLOCK_COMPLAINTS.iter().any(|it| message.contains(it)) => {
+                wrong(format!("{message}: {CHECK_CLOCK}"))
             }
             400 | 422 => DeliveryError::rejected(message),
             413 => DeliveryError::Record(Rejection::TooLarge(message)),

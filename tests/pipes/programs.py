@@ -23,6 +23,11 @@ from harness.server import REGION, Server, binary, free_port
 TESTS = Path(__file__).parent.parent
 
 
+def peak_mib(pid: int) -> int:
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) // 1024
+
+
 class PipeProcess:
     """`anabranch pipe` with its output."""
 

@@ -15,20 +15,24 @@ import time
 from pathlib import Path
 from pipes.programs import Postgres, Store
 
-from bench.pipes.consumers import STREAM, Cost, Kcl, run_pipe, start_pipe
+from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe
 from bench.pipes.targets import FunctionTarget, ParquetTarget, PostgresTarget
 from e2e.installation import target_dir
 from harness import kinesis
 from harness.server import Server
 
+CASES = ("latency", "kcl", "shards", "memory")
 SHARDS = 4
+MANY_SHARDS = 400
+PIPES = 20
 PUT_MAX = 500
-RATIO_AIM = 3
+RATIO_AIM = 5
+SHARE_AIM = 0.5
 LATENCY_AIM = 20
 LATENCY_CALLS = 200
 
 
-def fill(client, count: int) -> None:
+def fill(client, stream: str, count: int) -> None:
     """Writes JSON records of about 1 KiB."""
     chance = random.Random(1)
     words = ["".join(chance.choices("abcdefghijklmnopqrstuvwxyz", k=chance.randint(2, 10))) for _ in range(5_000)]
@@ -48,7 +52,7 @@ def fill(client, count: int) -> None:
 
     for start in range(0, count, PUT_MAX):
         records = [record(number) for number in range(start, min(start + PUT_MAX, count))]
-        assert client.put_records(StreamName=STREAM, Records=records)["FailedRecordCount"] == 0
+        assert client.put_records(StreamName=stream, Records=records)["FailedRecordCount"] == 0
 
 
 def latencies(server: Server, client, function: FunctionTarget, scratch: Path) -> list[float]:
@@ -71,27 +75,95 @@ def latencies(server: Server, client, function: FunctionTarget, scratch: Path) -
     return sorted(found[1:])
 
 
-def table(found: dict[str, tuple[Cost, Cost]]) -> str:
-    lines = [
-        f"| Records per second and core | Pipe | KCL | Ratio | Aim: {RATIO_AIM} | Memory of the pipe | Memory of the KCL |",
-        "|---|--:|--:|--:|---|--:|--:|",
-    ]
-    for title, (pipe, kcl) in found.items():
-        ratio = pipe.records_per_core_second / kcl.records_per_core_second
-        lines.append(
-            f"| {title} | {pipe.records_per_core_second:,.0f} | {kcl.records_per_core_second:,.0f} | {ratio:.1f} "
-            f"| {'met' if ratio >= RATIO_AIM else 'missed'} | {pipe.peak_mib:,} MiB | {kcl.peak_mib:,} MiB |"
+def verdict(is_met: bool) -> str:
+    return "met" if is_met else "missed"
+
+
+class Bench:
+    """Each case returns its part of the report."""
+
+    def __init__(self, server: Server, targets: list, chosen: argparse.Namespace, scratch: Path):
+        self.server, self.chosen, self.scratch = server, chosen, scratch
+        self.client = kinesis.client(server)
+        self.by_name = {target.name: target for target in targets}
+        self.targets = [self.by_name[name] for name in chosen.only.split(",")]
+        self.filled: set[str] = set()
+        self.costs: dict[tuple[str, str, int], Cost] = {}
+
+    def pipe(self, target, stream: str, shards: int, records: int, copies: int = 1) -> Cost:
+        if stream not in self.filled:
+            print(f"bench: writing {records:,} records to {shards} shards", file=sys.stderr)
+            self.client.create_stream(StreamName=stream, ShardCount=shards)
+            kinesis.wait_active(self.client, stream)
+            fill(self.client, stream, records)
+            self.filled.add(stream)
+        key = (target.name, stream, copies)
+        if key not in self.costs:
+            self.costs[key] = run_pipe(self.server, stream, target, records, self.scratch, copies)
+            print(f"bench: {copies} x {target.name}, {shards} shards: {self.costs[key]}", file=sys.stderr)
+        return self.costs[key]
+
+    def latency(self) -> str:
+        idle = latencies(self.server, self.client, self.by_name["function"], self.scratch)
+        p50, p99 = statistics.median(idle), idle[len(idle) * 99 // 100]
+        return (
+            f"From PutRecord to the function of an idle pipe: {p50:.1f} ms (p50), {p99:.1f} ms (p99). "
+            f"Aim for p50: {LATENCY_AIM} ms, {verdict(p50 <= LATENCY_AIM)}."
         )
-    return "\n".join(lines)
+
+    def kcl(self) -> str:
+        kcl, records = Kcl(self.scratch, self.chosen.retrieval), self.chosen.records
+        lines = [
+            f"| Target | Pipe: µs per record | Pipe: records/s per core | KCL: records/s per core | Ratio | Aim: {RATIO_AIM} "
+            "| Memory: pipe / KCL |",
+            "|---|--:|--:|--:|--:|---|--:|",
+        ]
+        for target in self.targets:
+            pipe, application = self.pipe(target, STREAM, SHARDS, records), kcl.run(self.server, target, records)
+            ratio = pipe.records_per_core_second / application.records_per_core_second
+            lines.append(
+                f"| {target.title} | {pipe.microseconds:.1f} | {pipe.records_per_core_second:,.0f} "
+                f"| {application.records_per_core_second:,.0f} | {ratio:.1f} | {verdict(ratio >= RATIO_AIM)} "
+                f"| {pipe.peak_mib:,} / {application.peak_mib:,} MiB |"
+            )
+        note = f"{records:,} records in {SHARDS} shards. The KCL's CPU time counts after a third of them, when the JVM is warm."
+        return "\n".join([*lines, "", note])
+
+    def shards(self) -> str:
+        lines = [
+            f"| Target | µs per record: {SHARDS} shards | {MANY_SHARDS} shards | Share of the rate | Aim: {SHARE_AIM:.0%} "
+            f"| Memory with {MANY_SHARDS} shards |",
+            "|---|--:|--:|--:|---|--:|",
+        ]
+        for target in self.targets:
+            few = self.pipe(target, STREAM, SHARDS, self.chosen.records)
+            many = self.pipe(target, "many-shards", MANY_SHARDS, self.chosen.records)
+            share = many.records_per_core_second / few.records_per_core_second
+            lines.append(
+                f"| {target.title} | {few.microseconds:.1f} | {many.microseconds:.1f} | {share:.0%} "
+                f"| {verdict(share >= SHARE_AIM)} | {many.peak_mib:,} MiB |"
+            )
+        return "\n".join([*lines, "", f"{self.chosen.records:,} records in all. The start of the pipe counts."])
+
+    def memory(self) -> str:
+        records = self.chosen.backlog
+        peak = self.pipe(self.by_name["parquet"], "backlog", SHARDS, records, PIPES).peak_mib
+        return (
+            f"{PIPES} Parquet pipes in one process, each with a backlog of {records:,} records in {SHARDS} shards: "
+            f"at most {peak:,} MiB are resident. Aim: {LIMIT_MIB:,} MiB, {verdict(peak <= LIMIT_MIB)}."
+        )
 
 
 def main() -> int:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--records", type=int, default=300_000)
+    arguments.add_argument("--backlog", type=int, default=100_000, help=f"records for each of the {PIPES} pipes")
+    arguments.add_argument("--cases", default=",".join(CASES), help="some of these cases")
     arguments.add_argument("--only", default="postgres,parquet,function", help="some of these targets")
     arguments.add_argument("--retrieval", choices=["polling", "fan-out"], default="polling", help="how the KCL reads")
     chosen = arguments.parse_args()
-    found = {}
+    if unknown := set(chosen.cases.split(",")) - set(CASES):
+        arguments.error(f"no such case: {', '.join(unknown)}")
     target_dir().mkdir(parents=True, exist_ok=True)
     with (
         tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-pipes-") as folder,
@@ -100,35 +172,10 @@ def main() -> int:
         Store() as store,
         FunctionTarget() as function,
     ):
-        scratch = Path(folder)
-        kcl = Kcl(scratch, chosen.retrieval)
-        client = kinesis.client(server)
-        idle = latencies(server, client, function, scratch)
-        print(f"bench: latency: {statistics.median(idle):.1f} ms", file=sys.stderr)
-        client.create_stream(StreamName=STREAM, ShardCount=SHARDS)
-        kinesis.wait_active(client, STREAM)
-        print(f"bench: writing {chosen.records:,} records", file=sys.stderr)
-        fill(client, chosen.records)
-        for target in (PostgresTarget(postgres), ParquetTarget(store), function):
-            if target.name not in chosen.only.split(","):
-                continue
-            print(f"bench: {target.title}", file=sys.stderr)
-            target.clear()
-            pipe = run_pipe(server, target, chosen.records, scratch)
-            print(f"bench: pipe: {pipe}", file=sys.stderr)
-            target.clear()
-            application = kcl.run(server, target, chosen.records)
-            print(f"bench: KCL: {application}", file=sys.stderr)
-            found[target.title] = pipe, application
-    p50, p99 = statistics.median(idle), idle[len(idle) * 99 // 100]
-    report = f"""{table(found)}
-
-{chosen.records:,} JSON records of about 1 KiB in {SHARDS} shards. The KCL's processor time counts after a third of them, when the
-JVM has compiled the code. That of PostgreSQL and the other servers does not count.
-
-From PutRecord to the function of an idle pipe: {p50:.1f} ms (p50), {p99:.1f} ms (p99). Aim for p50: {LATENCY_AIM} ms, \
-{"met" if p50 <= LATENCY_AIM else "missed"}.
-"""
+        bench = Bench(server, [PostgresTarget(postgres), ParquetTarget(store), function], chosen, Path(folder))
+        parts = [getattr(bench, case)() for case in CASES if case in chosen.cases.split(",")]
+    note = "The records are JSON of about 1 KiB. The CPU time of PostgreSQL and the other servers does not count."
+    report = "\n\n".join([note, *parts]) + "\n"
     path = target_dir() / "bench/pipes.md"
     path.parent.mkdir(exist_ok=True)
     path.write_text(report)

@@ -8,13 +8,15 @@ import subprocess
 import time
 from dataclasses import dataclass
 from pathlib import Path
-from pipes.programs import PipeProcess
+from pipes.programs import PipeProcess, peak_mib
 
 from harness.kinesis import eventually
 from harness.server import REGION, Server
 
 STREAM = "records"
 TIMEOUT = 900.0
+# That of the chart's workers.
+LIMIT_MIB = 1024
 # The share of the records after which the KCL's time counts: by then, the JVM has compiled the code.
 WARM_UP = 1 / 3
 
@@ -24,15 +26,15 @@ class Cost:
     records_per_core_second: float
     peak_mib: int
 
+    @property
+    def microseconds(self) -> float:
+        """The CPU time of one record."""
+        return 1e6 / self.records_per_core_second
+
 
 def processor_seconds(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def peak_mib(pid: int) -> int:
-    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) // 1024
 
 
 def wait_for(target, count: int, process: subprocess.Popen, log: Path) -> None:
@@ -43,25 +45,32 @@ def wait_for(target, count: int, process: subprocess.Popen, log: Path) -> None:
         time.sleep(0.2)
 
 
-def start_pipe(server: Server, stream: str, target, scratch: Path) -> PipeProcess:
+def start_pipe(server: Server, stream: str, target, scratch: Path, copies: int = 1) -> PipeProcess:
+    """One process with `copies` pipes, and with the memory settings of the chart."""
     name = f"{stream}-{target.name}"
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "target"}, "stringData": target.secret}
     manifest = scratch / f"{name}.yaml"
-    manifest.write_text(f"""{json.dumps(secret)}
+    pipes = [
+        f"""
 ---
 apiVersion: anabranch.dev/v1alpha1
 kind: Pipe
-metadata: {{name: {name}}}
+metadata: {{name: {name}-{copy}-of-{copies}}}
 spec:
   stream: {stream}
   batch: {target.batch}
   to: {target.manifest}
-""")
-    return PipeProcess(server, scratch / f"{name}.log", ("--file", str(manifest)))
+"""
+        for copy in range(1, copies + 1)
+    ]
+    manifest.write_text(json.dumps(secret) + "".join(pipes))
+    limit = {"ANABRANCH_PIPE_MEMORY_LIMIT": f"{LIMIT_MIB}Mi", "MALLOC_ARENA_MAX": "2"}
+    return PipeProcess(server, scratch / f"{name}.log", ("--file", str(manifest)), limit)
 
 
-def run_pipe(server: Server, target, count: int, scratch: Path) -> Cost:
-    pipe = start_pipe(server, STREAM, target, scratch)
+def run_pipe(server: Server, stream: str, target, records: int, scratch: Path, copies: int = 1) -> Cost:
+    target.clear()
+    pipe, count = start_pipe(server, stream, target, scratch, copies), records * copies
     try:
         wait_for(target, count, pipe.process, pipe.log_path)
         pid = pipe.process.pid
@@ -86,6 +95,7 @@ class Kcl:
         self.classpath = f"{classes}:{libraries.read_text()}"
 
     def run(self, server: Server, target, count: int) -> Cost:
+        target.clear()
         command = ["java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", self.classpath, "Application"]
         environment = {
             **os.environ,
@@ -116,6 +126,8 @@ class Kcl:
         steps = sorted(read_steps(progress))
         first = next(step for step in steps if step[0] >= count * WARM_UP)
         last = next(step for step in steps if step[1] >= count)
+        if first[0] >= count or last[2] <= first[2]:
+            raise RuntimeError("the KCL has read everything while it warmed up: raise --records")
         return Cost((count - first[0]) / (last[2] - first[2]) * 1000, peak)
 
 

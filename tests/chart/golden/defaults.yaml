@@ -1084,6 +1084,7 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
             - {name: AWS_REGION, value: "us-east-1"}
             - name: AWS_ACCESS_KEY_ID

@@ -1434,6 +1434,7 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ANABRANCH_LOG_FORMAT, value: text}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             - {name: ANABRANCH_ENDPOINT, value: "http://kinesis.kinesis:80"}
             - {name: AWS_REGION, value: "us-east-1"}
             # With allowAnonymous, any credentials work.

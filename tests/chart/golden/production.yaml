@@ -1110,6 +1110,7 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:8080"}
             - {name: AWS_REGION, value: "eu-central-1"}
             - name: AWS_ACCESS_KEY_ID

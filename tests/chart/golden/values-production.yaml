@@ -1143,6 +1143,7 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             - {name: ANABRANCH_ENDPOINT, value: "https://anabranch.kinesis.svc:443"}
             - {name: AWS_CA_BUNDLE, value: /etc/anabranch/gateway-ca/ca.crt}
             - {name: AWS_REGION, value: "us-east-1"}

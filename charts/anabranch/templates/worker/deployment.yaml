@@ -43,6 +43,8 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ANABRANCH_LOG_FORMAT, value: {{ .Values.logFormat }}}
+            {{- /* glibc keeps freed memory for each thread, so a worker would need more of it on a node with more cores. */}}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             {{- include "anabranch.clientEnv" (list . .Values.worker.credentialsSecretName) | nindent 12 }}
             {{- with include "anabranch.workerSecret" . }}
             - {name: ANABRANCH_CREDENTIALS_SECRET, value: {{ . | quote }}}

@@ -67,7 +67,7 @@ def on_the_cluster(installation: Installation, name: str, replacements: dict[str
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("name", ["sentiment", "clicks", "weather"])
+@pytest.mark.parametrize("name", ["sentiment", "clicks", "weather", "cards", "logs"])
 def test_an_example_has_the_same_result_on_the_cluster(installation: Installation, name: str) -> None:
     example = importlib.import_module(f"examples.{name}")
     _, rows = example.run(functools.partial(on_the_cluster, installation))

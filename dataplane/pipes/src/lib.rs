@@ -8,8 +8,8 @@
 //! | [`preview`] | What a pipe would do with the first records |
 //! | [`PipeReport`] | What a pipe does and what is wrong |
 //!
-//! **Invariants:** a position is stored only after the target has all records up to it, or they are given up. A record is
-//! given up only if the manifest says so. A pipe reads the stream through the public API, as any other consumer.
+//! **Invariants:** a position is stored only after the target has all records up to it, or they are dead-lettered. A record is
+//! dead-lettered or discarded only if the manifest says so. A pipe reads the stream through the public API, as any consumer.
 
 #![allow(
     unexpected_cfgs,

@@ -410,7 +410,7 @@ impl SharedState {
                 }
                 LAYOUTS => (state.layouts).extend(decode(&key, &value).map(|it| (name, it))),
                 IDENTITIES => {
-                    identities.extend(decode::<Identity>(&key, &value).map(|it| (name, it)))
+                    identities.extend(decode::<Identity>(&key, &value).map(|it| (name, it)));
                 }
                 SHARES => {
                     let (pipe, worker) = name.split_once('/').unwrap_or_default();

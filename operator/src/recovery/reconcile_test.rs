@@ -78,10 +78,10 @@ async fn controller() -> (RecoveryController, Arc<Mutex<Server>>, Arc<Failures>)
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let server = Arc::new(Mutex::default());
-    let served = Arc::clone(&server);
+    let shared = Arc::clone(&server);
     tokio::spawn(async move {
         while let Ok((connection, _)) = listener.accept().await {
-            serve(connection, &served).await;
+            serve(connection, &shared).await;
         }
     });
     let _ = rustls::crypto::ring::default_provider().install_default();

@@ -183,12 +183,12 @@ fn group(
             later.extend(is_pending.then_some(place));
             continue;
         };
-        let share = by_shard.entry(shard).or_default();
-        if is_pending && tracker.take_turn(place, &share.places) {
-            share.places.push(place);
-            share.indexes.extend(call.map(|_| share.count));
+        let part = by_shard.entry(shard).or_default();
+        if is_pending && tracker.take_turn(place, &part.places) {
+            part.places.push(place);
+            part.indexes.extend(call.map(|_| part.count));
         }
-        share.count = share.count.saturating_add(1);
+        part.count = part.count.saturating_add(1);
     }
     tracker.put_back(later);
     by_shard.retain(|_, share| !share.places.is_empty());

@@ -238,7 +238,7 @@ impl Ledger {
 
     /// Marks a user record as the last one of its record if those behind it are dropped or dead-lettered.
     pub(super) fn mark_last(&self, records: &mut [UserRecord]) {
-        for of_record in records.chunk_by_mut(|a, b| a.is_followed_by(b)) {
+        for of_record in records.chunk_by_mut(UserRecord::is_followed_by) {
             let count = of_record.len();
             if let Some(last) = of_record.last_mut().filter(|it| !it.is_last) {
                 let shard = self.shards.get(&last.shard);

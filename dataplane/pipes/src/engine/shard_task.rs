@@ -51,8 +51,8 @@ impl ShardTask {
         let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
         let read = |from| (run.services).read(&run.source, &run.pipe().stream, &shard.id, from);
         let mut events = read(self.position.clone());
-        let share = share(&run);
-        let _subscription = share.hold(Use::Subscription, 1);
+        let budget = share(&run);
+        let _subscription = budget.hold(Use::Subscription, 1);
         let mut admitted = None;
         loop {
             let event = tokio::select! {
@@ -71,12 +71,12 @@ impl ShardTask {
                 // The connection was lost during the wait. The shard keeps its turn.
                 Some(ShardEvent::Announced { .. }) if admitted.is_some() => {}
                 Some(ShardEvent::Announced { bytes }) => {
-                    admitted = Some(self.admit(&share, bytes).await);
+                    admitted = Some(self.admit(&budget, bytes).await);
                 }
                 Some(ShardEvent::Records(records)) => {
                     let response = admitted.take();
-                    let response = response.unwrap_or_else(|| share.hold(Use::Response, 0));
-                    if self.hand_over(records, &share, response).await? != HandedOver::All {
+                    let response = response.unwrap_or_else(|| budget.hold(Use::Response, 0));
+                    if self.hand_over(records, &budget, response).await? != HandedOver::All {
                         events = read(self.position.clone());
                     }
                 }

@@ -46,6 +46,7 @@ enum Kind {
 }
 
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent choices")]
 struct Scenario {
     kind: Kind,
     transforms: bool,

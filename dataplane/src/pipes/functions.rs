@@ -16,14 +16,14 @@ use tracing::{info, warn};
 pub(crate) struct LocalFunctions {
     /// For the next function without a port of its own.
     next: SocketAddr,
-    hosts: BTreeMap<String, Host>,
+    hosts: BTreeMap<String, Served>,
     /// Where each pipe calls its function.
     addresses: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
 
-struct Host {
+struct Served {
     address: SocketAddr,
     host: Arc<FunctionHost>,
     task: JoinHandle<()>,
@@ -82,7 +82,7 @@ impl LocalFunctions {
 
     /// Closes the Runtime APIs for which `is_needed` is false. It takes the pipe and the port.
     pub(crate) async fn retain(&mut self, is_needed: impl Fn(&str, u16) -> bool) {
-        let is_closed = |pipe: &String, it: &mut Host| !is_needed(pipe, it.address.port());
+        let is_closed = |pipe: &String, it: &mut Served| !is_needed(pipe, it.address.port());
         let closed: Vec<_> = self.hosts.extract_if(.., is_closed).collect();
         for (pipe, host) in closed {
             self.addresses().remove(&pipe);
@@ -114,7 +114,7 @@ impl LocalFunctions {
             pipe,
             "start the function with AWS_LAMBDA_RUNTIME_API={address}"
         );
-        let opened = Host {
+        let opened = Served {
             address,
             host,
             task,

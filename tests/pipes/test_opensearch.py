@@ -6,6 +6,7 @@ import contextlib
 import json
 import signal
 import threading
+import time
 import urllib.request
 from collections.abc import Iterator
 from pipes.programs import OpenSearch, PipeProcess, wait_until_stable
@@ -120,6 +121,25 @@ def test_a_late_request_changes_no_later_version(kinesis, make_stream, start_pip
         eventually(lambda: documents(opensearch, stream) == expected, what="the second versions")
         bulk(opensearch, proxy.requests[0])
     assert documents(opensearch, stream) == expected
+
+
+@pytest.mark.nightly
+def test_a_worker_that_was_frozen_sends_no_upsert(kinesis, make_stream, start_pipe):
+    """By then, OpenSearch may have forgotten the version of a later delete."""
+    stream, is_up = make_stream(), threading.Event()
+    confirmation = {"errors": False, "items": [{"index": {"status": 200}}]}
+    with contextlib.closing(target := StandIn(lambda _: (200, {}, confirmation) if is_up.is_set() else (503, {}, ""))):
+        manifest = manifests({stream: {"to": {"opensearch": {"url": target.url, "index": "i", "upsert": {"key": ["id"]}}}}})
+        put(kinesis, stream, {"id": 1})
+        frozen = start_pipe(manifest)
+        eventually(lambda: len(target.requests) >= 3, what="retries")
+        time.sleep(0.05)
+        frozen.process.send_signal(signal.SIGSTOP)
+        is_up.set()
+        start_pipe(manifest).wait_for("running")
+        count = wait_until_stable(lambda: len(target.requests))
+        frozen.process.send_signal(signal.SIGCONT)
+        assert wait_until_stable(lambda: len(target.requests)) == count
 
 
 @pytest.mark.nightly

@@ -147,9 +147,20 @@ impl HttpEndpoint {
     /// Returns the response, whatever its status. The headers of the manifest replace those in `headers`.
     pub(crate) async fn post(
         &self,
+        headers: HeaderMap,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<HttpResponse, DeliveryError> {
+        self.post_by(headers, body, timeout, None).await
+    }
+
+    /// The same, but the request stays incomplete if its body has not left by `send_by`.
+    pub(crate) async fn post_by(
+        &self,
         mut headers: HeaderMap,
         body: Bytes,
         timeout: Duration,
+        send_by: Option<tokio::time::Instant>,
     ) -> Result<HttpResponse, DeliveryError> {
         headers.extend(self.headers.clone());
         if let Some(signer) = &self.signer {
@@ -157,9 +168,30 @@ impl HttpEndpoint {
                 .sign(&Method::POST, self.url.as_str(), &mut headers, &body)
                 .await?;
         }
+        let body = match send_by {
+            Some(deadline) => {
+                headers.insert(reqwest::header::CONTENT_LENGTH, body.len().into());
+                reqwest::Body::wrap_stream(futures_util::stream::iter(chunks_by(body, deadline)))
+            }
+            None => body.into(),
+        };
         let request = self.client.post(self.url.clone()).headers(headers);
         exchange(request.body(body), timeout).await
     }
+}
+
+/// Reads the clock when the connection takes each chunk. A timer could fire after that in a process that was frozen.
+fn chunks_by(
+    body: Bytes,
+    deadline: tokio::time::Instant,
+) -> impl Iterator<Item = Result<Bytes, &'static str>> {
+    const CHUNK_BYTES: usize = 64 << 10;
+    (0..body.len()).step_by(CHUNK_BYTES).map(move |start| {
+        if tokio::time::Instant::now() >= deadline {
+            return Err("the request was not sent in time");
+        }
+        Ok(body.slice(start..body.len().min(start + CHUNK_BYTES)))
+    })
 }
 
 impl fmt::Debug for HttpEndpoint {
@@ -275,6 +307,18 @@ impl HttpResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn no_chunk_leaves_after_the_deadline() {
+        let (body, second) = (Bytes::from(vec![7; 100_000]), Duration::from_secs(1));
+        let deadline = tokio::time::Instant::now() + second;
+        let all: Result<Vec<_>, _> = chunks_by(body.clone(), deadline).collect();
+        assert_eq!(all.expect("in time").concat(), body);
+        let mut chunks = chunks_by(body, deadline);
+        assert!(matches!(chunks.next(), Some(Ok(_))));
+        tokio::time::advance(second).await;
+        assert!(matches!(chunks.next(), Some(Err(_))));
+    }
 
     #[test]
     fn only_a_response_about_the_content_blames_records() {

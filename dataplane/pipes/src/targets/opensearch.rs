@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use base64_simd::STANDARD;
 use jiff::civil::DateTime;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
+use tokio::time::Instant;
 
 pub(crate) use self::former_ids::DOCUMENTS;
 use self::former_ids::FormerIds;
@@ -133,10 +134,14 @@ impl OpenSearchTarget {
         &self,
         body: Vec<u8>,
         count: usize,
+        send_by: Option<Instant>,
     ) -> Result<Vec<Result<(), DeliveryError>>, DeliveryError> {
         let lines = HeaderValue::from_static("application/x-ndjson");
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, lines)]);
-        let response = self.endpoint.post(headers, body.into(), TIMEOUT).await?;
+        let response = self
+            .endpoint
+            .post_by(headers, body.into(), TIMEOUT, send_by)
+            .await?;
         response::results(&response, count)
     }
 
@@ -147,9 +152,9 @@ impl OpenSearchTarget {
         operations: &[Operation],
     ) -> Result<(), DeliveryError> {
         for _ in 0..CONFLICTS_MAX {
-            let version = self.versions.next(batch.shard_key).await?;
+            let (version, send_by) = self.versions.next(batch.shard_key).await?;
             let body = body(batch, operations, &HashMap::new(), Some(version));
-            let results = self.bulk(body, operations.len()).await?;
+            let results = self.bulk(body, operations.len(), Some(send_by)).await?;
             if !results.contains(&Err(DeliveryError::Superseded)) {
                 return outcome(operations, results);
             }
@@ -203,7 +208,7 @@ impl Target for OpenSearchTarget {
             former_ids = former.of(batch, &documents).await?;
         }
         let body = body(batch, &operations, &former_ids, None);
-        outcome(&operations, self.bulk(body, operations.len()).await?)
+        outcome(&operations, self.bulk(body, operations.len(), None).await?)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {

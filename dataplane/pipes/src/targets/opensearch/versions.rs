@@ -5,11 +5,14 @@
 //!
 //! **Invariant:** a request has a higher version than all earlier requests of its shard and of the shard's ancestors, from any
 //! worker. No clock decides that.
+//!
+//! OpenSearch forgets the version of a deleted document after a minute. So a request also has to leave the worker within
+//! [`SEND_TIMEOUT`] of a moment at which it had its lease, and a worker that was frozen sends nothing.
 
 use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use anabranch_client::timestamp;
 use serde_json::{Value, json};
@@ -25,6 +28,10 @@ pub(crate) const VERSIONS: &str = "versions/";
 
 /// With milliseconds above them, a version has 63 bits until the year 2248.
 const COUNT_BITS: u32 = 20;
+/// After this time, the worker confirms its lease again.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(5);
+/// Below the default of `index.gc_deletes`.
+const SEND_TIMEOUT: Duration = Duration::from_secs(40);
 /// Another worker has drawn each time that an attempt fails.
 const ATTEMPTS_MAX: usize = 20;
 
@@ -41,6 +48,8 @@ struct Drawn {
     unused: Range<u64>,
     /// When the worker began to draw them.
     since: Option<Instant>,
+    /// When it began the last write that confirmed its lease.
+    confirmed: Option<Instant>,
     /// The shards that have had a version.
     shards: HashSet<String>,
 }
@@ -55,8 +64,8 @@ impl Versions {
         }
     }
 
-    /// The version of the next request of a shard.
-    pub(super) async fn next(&self, shard_key: &str) -> Result<u64, DeliveryError> {
+    /// The version of the next request of a shard, and the deadline for sending it.
+    pub(super) async fn next(&self, shard_key: &str) -> Result<(u64, Instant), DeliveryError> {
         let asked = Instant::now();
         let mut drawn = self.drawn.lock().await;
         // Shards that start together share one number.
@@ -68,12 +77,19 @@ impl Versions {
             // This write changes nothing. It fails if another worker has taken over, which may have drawn a lower number.
             self.lease.store(shard_key, Value::Null).await?;
             drawn.unused = number << COUNT_BITS..(number + 1) << COUNT_BITS;
-            drawn.since = Some(since);
+            (drawn.since, drawn.confirmed) = (Some(since), Some(since));
+        }
+        let now = Instant::now();
+        let recent = drawn.confirmed.filter(|it| now - *it < CONFIRM_INTERVAL);
+        if recent.is_none() {
+            self.lease.store(shard_key, Value::Null).await?;
+            drawn.confirmed = Some(now);
         }
         if !drawn.shards.contains(shard_key) {
             drawn.shards.insert(shard_key.to_owned());
         }
-        Ok(drawn.unused.next().expect("it is not empty"))
+        let version = drawn.unused.next().expect("it is not empty");
+        Ok((version, recent.unwrap_or(now) + SEND_TIMEOUT))
     }
 
     /// Makes the shard draw again, after OpenSearch had a higher version of one of its keys.

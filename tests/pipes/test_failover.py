@@ -6,8 +6,9 @@ import json
 import shutil
 from collections.abc import Iterator
 from pipes.programs import Postgres
-from pipes.stand_ins import manifests, put
-from pipes.test_formats import call
+from pipes.stand_ins import dead_letters_to, manifests, put, reasons
+from pipes.test_control import anabranch
+from pipes.test_formats import call, listed
 
 import pytest
 
@@ -91,3 +92,33 @@ def test_two_workers_write_the_lost_rows_of_merged_shards_in_order(server, kines
     put_round(2)
     eventually(lambda: len(written(database)) >= 30, what="all rows")
     assert sorted(written(database), key=lambda it: it % 10) == [number * 10 + key for key in keys for number in range(3)]
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("case", ["last", "before an empty one", "overwrites"])
+def test_lost_rows_of_a_replay_are_written_again_or_reported(server, kinesis, make_stream, start_pipe, database, case):
+    stream, failures = make_stream(), make_stream()
+    database.query("ALTER TABLE written ADD CONSTRAINT later CHECK (id = 1)")
+    manifest = manifests({stream: {"to": {"postgresql": {"url": database.url, "table": "written"}}, **dead_letters_to(failures)}})
+    pipe = start_pipe(manifest)
+    put(kinesis, stream, {"id": 2}, {"id": 3}, {"id": 1})
+    eventually(lambda: written(database) == [1] and len(reasons(kinesis, failures)) == 2, what="two dead letters")
+    database.query("ALTER TABLE written DROP CONSTRAINT later")
+    copy_standby(database)
+    replay = ("pipe", "replay", "--pipe", stream, *(["--overwrite"] if case == "overwrites" else []))
+    next_start = anabranch(server, *replay).split()[-1]
+    if case == "before an empty one":
+        assert anabranch(server, *replay, "--from", next_start).startswith("0 records")
+    assert written(database) == [1, 2, 3]
+    # Another process notices the loss.
+    if case != "last":
+        pipe.stop()
+    fail_over(database)
+    if case != "last":
+        start_pipe(manifest)
+    eventually(lambda: "has lost rows of" in (listed(server, stream)["LastError"] or ""), seconds=30, what="the last error")
+    if case != "last":
+        assert written(database) == [1]
+        anabranch(server, *replay)
+    eventually(lambda: len(written(database)) >= 3, what="the lost rows")
+    assert written(database) == [1, 2, 3]

@@ -297,7 +297,14 @@ impl PipeReport {
     pub(crate) fn expired(&self, pipe: &str, shard: &str, ordinals: Option<Range<u64>>) {
         let mut facts = self.lock();
         let what = match ordinals {
-            None => format!("{shard} expired before the pipe had read it to its end"),
+            None => {
+                // It counts as one record, so that the alert fires.
+                let counted = facts.expired_until.insert(shard.to_owned(), u64::MAX);
+                facts.expired += u64::from(counted != Some(u64::MAX));
+                format!(
+                    "{shard} expired before the pipe had read it to its end, with an unknown number of records"
+                )
+            }
             Some(Range { start, end }) => {
                 let counted = facts.expired_until.insert(shard.to_owned(), end);
                 let count = end.saturating_sub(start.max(counted.unwrap_or(0)));
@@ -308,8 +315,21 @@ impl PipeReport {
                 format!("{count} records of {shard} expired before the pipe read them")
             }
         };
-        error!(pipe, problem = what, "records lost");
-        facts.last_error = Some((SystemTime::now(), what));
+        drop(facts);
+        self.lost(pipe, what);
+    }
+
+    /// Shows a loss as the last error, and logs it unless it is that already.
+    pub(crate) fn lost(&self, pipe: &str, what: String) {
+        let mut facts = self.lock();
+        if facts
+            .last_error
+            .as_ref()
+            .is_none_or(|(_, last)| *last != what)
+        {
+            error!(pipe, problem = what, "records lost");
+            facts.last_error = Some((SystemTime::now(), what));
+        }
     }
 
     /// Records that expired before this worker read them.

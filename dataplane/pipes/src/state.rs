@@ -27,6 +27,8 @@ use crate::targets::{DOCUMENTS, VERSIONS};
 pub(crate) const REVISIONS: &str = "revision/";
 /// `columns/PIPE`: the columns that the pipe has inferred.
 pub(crate) const COLUMNS: &str = "columns/";
+/// `origin/PIPE`: a [`crate::stored::PipeOrigin`].
+pub(crate) const ORIGINS: &str = "origin/";
 /// `replay/PIPE`: a [`ReplayOrder`].
 pub(crate) const REPLAYS: &str = "replay/";
 /// `replayed/PIPE/ID/PHASE/…`: the positions, the plan and the counts of the last replay.
@@ -329,7 +331,7 @@ impl PipeState {
     async fn remove(&self, pipe: &str, conditions: PipeEntries) -> Result<(), CallError> {
         let others = [
             LEASES, PAUSED, SKIPPED, HEALTH, REVISIONS, COLUMNS, REPLAYS, LAYOUTS, IDENTITIES,
-            DOCUMENTS, VERSIONS,
+            DOCUMENTS, VERSIONS, ORIGINS,
         ];
         let mut entries = self.without_progress(pipe).await?;
         entries.extend(others.map(|prefix| (format!("{prefix}{pipe}"), Value::Null)));

@@ -145,6 +145,35 @@ impl Identity {
     }
 }
 
+/// Where the records of a pipe began when it was created or moved. Only for counting those that expire unread.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PipeOrigin {
+    /// That of the lease.
+    pub generation: u64,
+    /// See [`PositionBuilder::stream`].
+    pub stream: String,
+    /// The highest shard ID at that time.
+    pub newest: String,
+    /// The ordinal of the first record in each shard that can have one. It moves past records that are reported as expired.
+    pub ordinals: BTreeMap<String, u64>,
+}
+
+impl PipeOrigin {
+    /// False if the manifest names another stream by now.
+    pub(crate) fn is_in(&self, name: &str) -> bool {
+        self.stream.split(':').nth(1) == Some(name)
+    }
+
+    /// `None` if the shard has no record for the pipe. Later shards and streams have only such records.
+    pub(crate) fn first(&self, stream: &str, shard: &str) -> Option<u64> {
+        if stream != self.stream {
+            return Some(0);
+        }
+        let stored = self.ordinals.get(shard).copied();
+        stored.or((*shard > *self.newest).then_some(0))
+    }
+}
+
 /// A request to deliver the dead letters of a pipe again, and then its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplayOrder {
@@ -232,6 +261,7 @@ mod tests {
     const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
     const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
     const SHARE: &str = r#"{"batchesPercent":150,"blocked":null,"epoch":3,"fillPercent":null,"lastError":null,"perMinute":60,"phase":"Running","state":"running","stream":"orders","unmapped":null}"#;
+    const ORIGIN: &str = r#"{"generation":1,"newest":"shardId-000000000001","ordinals":{"shardId-000000000001":7},"stream":"000000000000:orders:1766000000"}"#;
     const IDENTITY: &str = r#"{"epoch":3,"generation":1,"uid":"a/b"}"#;
     const REPLAY: &str = r#"{"attempt":0,"from":0,"id":7,"overwrites":false,"result":{"canContinue":false,"delivered":3,"error":null,"incomplete":0,"rejected":1,"wasInterrupted":false},"until":1766000000000}"#;
 
@@ -269,6 +299,7 @@ mod tests {
         assert_versioned::<ReplayOrder>(REPLAY);
         assert_versioned::<Layout>(LAYOUT);
         assert_versioned::<ShareReport>(SHARE);
+        assert_versioned::<PipeOrigin>(ORIGIN);
         assert_versioned::<Identity>(IDENTITY);
         let builder = PositionBuilder {
             pipe: "p".to_owned(),

@@ -171,6 +171,17 @@ impl Ledger {
         });
     }
 
+    pub(super) fn next_ordinal(&self, shard: &Text) -> Option<u64> {
+        self.shards.get(shard)?.next_ordinal
+    }
+
+    /// Notes that the records before `ordinal` are not the pipe's, or are reported as expired.
+    pub(super) fn expect(&mut self, shard: &Text, ordinal: Option<u64>) {
+        if let Some(shard) = self.shards.get_mut(shard) {
+            shard.next_ordinal = shard.next_ordinal.max(ordinal);
+        }
+    }
+
     /// Takes the shards with records that expired unread, each with a range of as many ordinals.
     pub(super) fn take_expired(&mut self) -> Vec<(Text, Range<u64>)> {
         let shards = self.shards.iter_mut();

@@ -14,6 +14,7 @@
 
 mod batcher;
 mod budget;
+mod expiry;
 mod feeder;
 pub(crate) mod intake;
 mod journal;
@@ -24,6 +25,7 @@ mod progress;
 mod queue;
 mod replay_state;
 mod replay_task;
+mod replay_watch;
 mod replay_window;
 mod route;
 mod run;

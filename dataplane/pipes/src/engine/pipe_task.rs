@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anabranch_client::Position;
 use anabranch_wire::pipe_state::{PipeEntries, PipeLease};
+use anabranch_wire::shapes::StreamDescriptionSummary;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -148,12 +149,10 @@ impl PipeTask {
             // A write of the last run may still be on its way, with the same lease.
             owner.write(&mut revision, None, PipeEntries::new()).await?;
         }
-        let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
-        let created = summary.stream_creation_timestamp.as_millis() / 1000;
         let builder = PositionBuilder {
             pipe: pipe.name.clone(),
             worker: self.worker.clone(),
-            stream: format!("{account}:{}:{created}", pipe.stream),
+            stream: stream_key(&pipe.stream, &summary),
         };
         let ledger = Ledger::new(builder.clone(), None);
         let journal = Arc::new(Journal::new(owner, ledger, revision));
@@ -239,6 +238,13 @@ async fn watch_target(run: Arc<Run>) -> Result<(), Stop> {
             return Err(Stop::Superseded);
         }
     }
+}
+
+/// See [`PositionBuilder::stream`].
+pub(super) fn stream_key(name: &str, summary: &StreamDescriptionSummary) -> String {
+    let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
+    let created = summary.stream_creation_timestamp.as_millis() / 1000;
+    format!("{account}:{name}:{created}")
 }
 
 /// Parses `start` of a lease.

@@ -4,6 +4,7 @@
 //! It has a second phase for the records that were transformed already.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,6 +24,7 @@ use super::journal::{Journal, Owner};
 use super::lane::ShardHandle;
 use super::ledger::{InTarget, Ledger, Resume};
 use super::replay_state;
+use super::replay_watch::{self, GENERATION, key_in_target};
 use super::replay_window::{Bounds, Window};
 use super::route::{FileLane, Route};
 use super::run::{Run, Stop, Tasks, within};
@@ -66,14 +68,30 @@ impl Replays {
                 let next = self.orders.wait_for(|it| it.is_some() && *it != last).await;
                 next.ok().and_then(|order| order.clone())
             };
+            let watching = async {
+                replay_watch::watch(&run, &self.state, &self.lease).await;
+                pending().await
+            };
+            let next = async {
+                tokio::select! {
+                    biased;
+                    order = next => order,
+                    order = watching => order,
+                }
+            };
             let order = run.tasks.unless_stopped(next).await?.ok_or(Stop::Stopped)?;
             let key = format!("{REPLAYS}{}", self.builder.pipe);
             // Records that fail again become newer dead letters.
             let until = order.until.min(run.services.now());
             let mut answer = order.clone();
             answer.until = until;
-            if self.remove_earlier_progress(&key, &order).await? {
-                answer.result = Some(self.replay(&run, &answer).await?);
+            let is_watched = run.checkpoint_target().is_some();
+            if self.confirm_open(&key, &order, !is_watched).await? {
+                let result = self.replay(&run, &answer).await?;
+                if is_watched && result.delivered > 0 {
+                    self.confirm_open(&key, &order, true).await?;
+                }
+                answer.result = Some(result);
                 let answering = self.state.replace(key, json!(order), json!(answer));
                 answering.await?;
             }
@@ -86,10 +104,18 @@ impl Replays {
     }
 
     /// Returns false if `order` is no longer open. Progress outlasts its replay, for a worker that has seen the result late.
-    async fn remove_earlier_progress(&self, key: &str, order: &ReplayOrder) -> Result<bool, Stop> {
+    async fn confirm_open(
+        &self,
+        key: &str,
+        order: &ReplayOrder,
+        removes_earlier: bool,
+    ) -> Result<bool, Stop> {
         let (pipe, own) = (&self.builder.pipe, self.prefix(order));
         let stored = self.state.store.list(vec![format!("{REPLAYED}{pipe}/")]);
-        let earlier = stored.await?.into_keys().filter(|it| !it.starts_with(&own));
+        let earlier = stored
+            .await?
+            .into_keys()
+            .filter(|it| removes_earlier && !it.starts_with(&own));
         let entries = earlier.map(|key| (key, Value::Null)).collect();
         let conditions = PipeEntries::from([
             (format!("{LEASES}{pipe}"), json!(self.lease)),
@@ -148,7 +174,8 @@ impl Replays {
         let counts = state.entry(COUNTS).await?.map(serde_json::from_value);
         let [delivered, rejected]: [u64; 2] = counts.and_then(Result::ok).unwrap_or_default();
         result.was_interrupted |= !progress.positions.is_empty();
-        let ledger = Ledger::new(self.builder.clone(), progress.plan.clone());
+        let mut ledger = Ledger::new(self.builder.clone(), progress.plan.clone());
+        ledger.set(GENERATION.to_owned(), json!(self.lease.generation));
         let tasks = Tasks::new(&of.tasks.stop);
         let _aborts = tasks.abort.clone().drop_guard();
         let run = Arc::new(Run {
@@ -284,8 +311,7 @@ impl Phase<'_> {
         let (run, phase) = (&self.run, u8::from(self.is_transformed));
         let target = run.checkpoint_target();
         let key = if target.is_some() {
-            // The target keeps the checkpoints of each replay apart.
-            format!("{id}/replay-{}-{phase}", self.order.id)
+            key_in_target(id, self.order.id, &phase.to_string())
         } else {
             let (key, lease) = (self.replays.builder.key(id), &self.replays.lease);
             format!("{key}/replay-{phase}#{}", lease.generation)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::{
-    CallError, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart, list_shards,
-    stream_summary, timestamp,
+    CallError, Kinesis, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart,
+    list_shards, stream_summary, timestamp,
 };
 use anabranch_wire::shapes::{Shard, StreamDescriptionSummary};
 use async_trait::async_trait;
@@ -34,6 +34,11 @@ pub(super) type ShardEvents = BoxStream<'static, Result<ShardEvent, CallError>>;
 pub(super) trait Services: Debug + Send + Sync {
     /// Milliseconds since 1970.
     fn now(&self) -> i64;
+
+    /// For `expiry`. `None` if the sequence numbers of the streams have no ordinals.
+    fn kinesis(&self) -> Option<&Kinesis> {
+        None
+    }
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
 
@@ -65,6 +70,10 @@ pub(super) struct RealServices(pub(super) Arc<Environment>);
 impl Services for RealServices {
     fn now(&self) -> i64 {
         timestamp(SystemTime::now()).as_millis()
+    }
+
+    fn kinesis(&self) -> Option<&Kinesis> {
+        Some(&self.0.kinesis)
     }
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {

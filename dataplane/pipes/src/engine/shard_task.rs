@@ -7,8 +7,10 @@ use anabranch_client::{Position, ShardEvent};
 use anabranch_wire::shapes::{ChildShard, Record};
 use futures_util::StreamExt as _;
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 use super::budget::{Held, Share, Use, memory};
+use super::expiry::Expiry;
 use super::lane::ShardHandle;
 use super::route::{Route, share};
 use super::run::{Run, Stop};
@@ -28,6 +30,7 @@ pub(super) struct ShardTask {
     /// Where the next record is.
     pub(super) position: Position,
     pub(super) place: Place,
+    pub(super) expiry: Option<Expiry>,
 }
 
 /// How much of a response the lanes have got.
@@ -50,6 +53,12 @@ impl ShardTask {
     async fn read(&mut self) -> Result<Vec<ChildShard>, Stop> {
         let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
         let read = |from| (run.services).read(&run.source, &run.pipe().stream, &shard.id, from);
+        if let Some(expiry) = &self.expiry
+            && let Err(error) = expiry.check(&run).await
+        {
+            // The next record shows the gap too.
+            warn!(pipe = run.source.pipe, %error, "cannot look for expired records");
+        }
         let mut events = read(self.position.clone());
         let share = share(&run);
         let _subscription = share.hold(Use::Subscription, 1);
@@ -81,6 +90,9 @@ impl ShardTask {
                     }
                 }
                 Some(ShardEvent::Ended { children }) => {
+                    if let Some(expiry) = &self.expiry {
+                        expiry.check(&run).await?;
+                    }
                     run.report.clear(self.place);
                     return Ok(children);
                 }

@@ -13,15 +13,18 @@ use serde_json::Value;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
+use super::expiry::{self, Expiry};
 use super::lane::ShardHandle;
 use super::ledger::{InTarget, Resume};
 use super::route::{FileLane, Route};
 use super::run::{Run, Stop, within};
 use super::shard_order::{ShardOrder, Survey, has_expired};
 use super::shard_task::ShardTask;
-use crate::spread::{Layout, open_shards};
+use crate::spread::{Layout, open_shards, parents};
 use crate::state::PipeState;
-use crate::stored::{AT_TIMESTAMP, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON};
+use crate::stored::{
+    AT_TIMESTAMP, PipeOrigin, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON,
+};
 
 /// How often the positions of expired shards are removed.
 const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
@@ -51,6 +54,8 @@ pub(super) struct Shards {
     order: ShardOrder,
     /// Finished shards of this worker that have a position.
     prunable: BTreeSet<String>,
+    /// The shards that had a position when the pipe started here.
+    opened_before: BTreeSet<String>,
     /// Whether a shard may become ready without a signal.
     polls: bool,
     files: Option<FileLane>,
@@ -62,6 +67,7 @@ struct Ready {
     shard: ShardHandle,
     resume: Resume,
     position: Position,
+    expiry: Option<Expiry>,
 }
 
 pub(super) fn report_expired(run: &Run) {
@@ -89,6 +95,7 @@ impl Shards {
             layout: None,
             order: ShardOrder::default(),
             prunable: BTreeSet::new(),
+            opened_before: BTreeSet::new(),
             polls: false,
             files: None,
             ended: mpsc::unbounded_channel(),
@@ -100,6 +107,8 @@ impl Shards {
         let progress = self.state.progress(&self.builder.pipe).await?;
         let listed = self.list().await?;
         let has_positions = !progress.positions.is_empty();
+        let opened = progress.positions.iter().filter_map(|it| self.shard_of(it));
+        self.opened_before = opened.collect();
         let stored = self.without_leftovers(progress.positions, &listed);
         let is_current = self.run.writes_files() && !(has_positions && stored.is_empty());
         // All shards of a plan are with one worker.
@@ -255,15 +264,18 @@ impl Shards {
             stored,
         };
         let (mut ready, mut is_waiting) = (Vec::new(), false);
+        let origin = self.origin().await?;
+        let stream = self.builder.stream.clone();
+        let first = |shard: &str| origin.as_ref()?.first(&stream, shard);
         // Parents come first in the order of IDs.
-        for (id, shard) in &survey.selected {
+        for (id, listing) in &survey.selected {
             let (is_mine, stored) = (self.is_mine(id), survey.stored.get(id));
             if self.order.has_started(id) {
                 continue;
             }
             // Release 743f1a3 could start a merged shard before a parent. Its files need the same records again.
             let is_planned = plan.is_some_and(|it| it.paths.is_none() && it.ends.contains_key(id));
-            if !is_planned && !self.order.is_ready(shard, &survey) {
+            if !is_planned && !self.order.is_ready(listing, &survey) {
                 is_waiting |= is_mine;
                 continue;
             }
@@ -282,11 +294,28 @@ impl Shards {
                 self.prunable.extend(is_mine.then(|| id.clone()));
             } else if is_mine {
                 self.order.start(id);
-                ready.push(self.open(shard, resume, stored).await?);
+                for parent in parents(listing).filter(|_| stored.is_none()) {
+                    let was_opened = self.opened_before.contains(parent)
+                        || survey.stored.contains_key(parent)
+                        || self.order.has_started(parent);
+                    if !was_opened && has_expired(parent, listed) && first(parent).is_some() {
+                        self.run.report.expired(&self.builder.pipe, parent, None);
+                    }
+                }
+                let expiry = Expiry::new(&self.state, listing, first(id));
+                ready.push(self.open(shard, resume, stored, expiry).await?);
             }
         }
         self.polls = is_waiting && self.layout.is_some() || self.is_newer_than(listed);
         Ok(ready)
+    }
+
+    async fn origin(&self) -> Result<Option<PipeOrigin>, Stop> {
+        if self.run.services.kinesis().is_none() {
+            return Ok(None);
+        }
+        let (pipe, stream) = (&self.builder.pipe, &self.run.pipe().stream);
+        Ok(expiry::load(&self.state, pipe, stream, &self.lease).await?)
     }
 
     async fn in_target(&self, shard: &ShardHandle) -> Result<Option<InTarget>, Stop> {
@@ -304,6 +333,7 @@ impl Shards {
         shard: ShardHandle,
         resume: Resume,
         stored: Option<&StoredPosition>,
+        expiry: Option<Expiry>,
     ) -> Result<Ready, Stop> {
         let position = match resume.floor() {
             Some(floor) if floor.within.is_some() => {
@@ -317,10 +347,13 @@ impl Shards {
             _ => AT_TIMESTAMP,
         };
         (self.run.journal.ledger()).open(&shard.id, start, resume.clone(), stored);
+        let expected = expiry.as_ref().and_then(|it| it.expected(&position));
+        self.run.journal.ledger().expect(&shard.id, expected);
         Ok(Ready {
             shard,
             resume,
             position,
+            expiry,
         })
     }
 
@@ -334,6 +367,7 @@ impl Shards {
                 run: Arc::clone(run),
                 shard: ready.shard,
                 position: ready.position,
+                expiry: ready.expiry,
                 place: run.report.new_place(),
             };
             let ended = self.ended.0.clone();

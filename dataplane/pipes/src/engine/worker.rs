@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::budget::Budget;
+use super::expiry::OriginTask;
 use super::pipe_task::PipeTask;
 use super::services::{RealServices, Services};
 use super::shards::Membership;
@@ -491,9 +492,17 @@ impl Worker {
             share,
             changed: Arc::default(),
         });
+        let origin = OriginTask {
+            pipe: name.clone(),
+            stream: configured.pipe.stream.clone(),
+            lease: lease.clone(),
+            state: self.state.clone(),
+            services: Arc::clone(&self.services),
+        };
         let task = if configured.pipe.is_paused || is_paused {
             report.paused();
-            self.tasks.spawn(stop.clone().cancelled_owned())
+            self.tasks
+                .spawn(origin.beside(stop.clone().cancelled_owned()))
         } else {
             info!(pipe = name, share, "pipe started");
             let task = PipeTask {
@@ -507,7 +516,11 @@ impl Worker {
                 report,
                 replay: orders,
             };
-            self.tasks.spawn(task.run(stop.clone()))
+            let running = Box::pin(task.run(stop.clone()));
+            match share {
+                Some(1..) => self.tasks.spawn(running),
+                _ => self.tasks.spawn(origin.beside(running)),
+            }
         };
         let running = Running {
             pipe: Arc::clone(configured),

@@ -294,7 +294,7 @@ impl PipeReport {
     }
 
     /// Notes that records of a shard have expired unread: those with these ordinals, or an unknown number.
-    pub(crate) fn expired(&self, pipe: &str, shard: &str, ordinals: Option<Range<u64>>) {
+    pub(crate) fn expired(&self, pipe: &str, shard: &str, ordinals: Option<&Range<u64>>) {
         let mut facts = self.lock();
         let what = match ordinals {
             None => {
@@ -305,7 +305,7 @@ impl PipeReport {
                     "{shard} expired before the pipe had read it to its end, with an unknown number of records"
                 )
             }
-            Some(Range { start, end }) => {
+            Some(&Range { start, end }) => {
                 let counted = facts.expired_until.insert(shard.to_owned(), end);
                 let count = end.saturating_sub(start.max(counted.unwrap_or(0)));
                 if count == 0 {

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::timeout;
 
 use crate::batch::UserRecord;
@@ -48,8 +48,9 @@ pub(super) struct Share {
     /// The lanes that hold records.
     lanes: AtomicUsize,
     waiting: AtomicUsize,
-    /// Changes when a shard begins to wait.
-    shortages: watch::Sender<()>,
+    /// How often a shard has begun to wait. A `watch` channel would wake the lanes in an order that no seed repeats.
+    shortages: AtomicUsize,
+    shortage: Notify,
     /// Lets the shards read in the order in which they asked.
     turn: tokio::sync::Mutex<()>,
     /// Lets the shards of an unfinished batch read beyond the limit, one at a time.
@@ -110,7 +111,8 @@ impl Budget {
             records: AtomicUsize::new(0),
             lanes: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
-            shortages: watch::Sender::new(()),
+            shortages: AtomicUsize::new(0),
+            shortage: Notify::new(),
             turn: tokio::sync::Mutex::new(()),
             plan_turn: Arc::default(),
         });
@@ -195,7 +197,8 @@ impl Share {
     async fn wait_until(self: &Arc<Self>, condition: impl Fn() -> bool) {
         if !condition() {
             let _waiting = self.hold(Use::Waiting, 1);
-            self.shortages.send_replace(());
+            self.shortages.fetch_add(1, Relaxed);
+            self.shortage.notify_waiters();
             self.budget.until(condition).await;
         }
     }
@@ -253,9 +256,13 @@ impl Account {
         self.1.waiting.load(Relaxed) > 0 || self.1.room() == 0
     }
 
-    /// Changes when [`Self::batch_memory_max`] may have shrunk.
-    pub(super) fn shortages(&self) -> watch::Receiver<()> {
-        self.1.shortages.subscribe()
+    /// Waits until [`Self::batch_memory_max`] may have shrunk since the call that has set `seen`.
+    pub(super) async fn shortage(&self, seen: &mut usize) {
+        let next = self.1.shortage.notified();
+        if self.1.shortages.load(Relaxed) == *seen {
+            next.await;
+        }
+        *seen = self.1.shortages.load(Relaxed);
     }
 
     /// What the queue may hold. A blocked lane leaves room for the others.

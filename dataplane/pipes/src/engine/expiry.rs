@@ -188,7 +188,7 @@ impl Expiry {
             return Ok(());
         }
         run.report
-            .expired(&run.source.pipe, &shard, Some(next..end));
+            .expired(&run.source.pipe, &shard, Some(&(next..end)));
         run.journal.ledger().expect(&id, Some(end));
         // So that the next worker does not count them again.
         let key = format!("{ORIGINS}{}", run.source.pipe);

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_wire::Text;
-use tokio::sync::{Mutex, Notify, mpsc, oneshot, watch};
+use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::budget::{Account, Share, memory};
@@ -57,7 +57,7 @@ pub(super) struct Receiver {
     received: usize,
     /// Whether no more records come until these are sent.
     is_starved: bool,
-    shortages: watch::Receiver<()>,
+    shortages: usize,
 }
 
 pub(super) fn queue(share: Arc<Share>, bytes_max: usize) -> (Sender, Receiver) {
@@ -75,7 +75,7 @@ pub(super) fn queue(share: Arc<Share>, bytes_max: usize) -> (Sender, Receiver) {
     };
     let receiver = Receiver {
         items,
-        shortages: room.account.shortages(),
+        shortages: 0,
         room,
         received: 0,
         is_starved: false,
@@ -123,7 +123,7 @@ impl Receiver {
             tokio::select! {
                 biased;
                 next = self.items.recv() => return next.map(|next| self.take(next)),
-                Ok(()) = self.shortages.changed() => {}
+                () = self.room.account.shortage(&mut self.shortages) => {}
                 () = sleep(STARVATION) => self.is_starved = self.room.account.is_short(),
             }
             if self.room.account.is_short() {

@@ -73,7 +73,8 @@ struct Ready {
 pub(super) fn report_expired(run: &Run) {
     let expired = run.journal.ledger().take_expired();
     for (shard, ordinals) in expired {
-        run.report.expired(&run.source.pipe, &shard, Some(ordinals));
+        run.report
+            .expired(&run.source.pipe, &shard, Some(&ordinals));
     }
 }
 

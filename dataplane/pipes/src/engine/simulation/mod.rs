@@ -30,7 +30,8 @@ use crate::state::PipeState;
 
 const FAULT_TIME: Duration = Duration::from_mins(2);
 /// After the faults, everything is delivered within this time.
-const RECOVERY_TIME: Duration = Duration::from_mins(5);
+/// It is longer than the time for which an owner excludes a silent worker.
+const RECOVERY_TIME: Duration = Duration::from_mins(7);
 /// A KPL aggregate of three empty records.
 const AGGREGATE: &[u8] = b"\xf3\x89\x9a\xc2\
     \x1a\x04\x08\x00\x1a\x00\x1a\x04\x08\x00\x1a\x00\x1a\x04\x08\x00\x1a\x00\

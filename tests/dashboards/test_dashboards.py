@@ -7,6 +7,7 @@ import math
 import re
 from collections.abc import Iterator
 from contextlib import closing
+from pipes.stand_ins import StandIn
 
 import pytest
 
@@ -16,7 +17,6 @@ from dashboards.traffic import STREAM, Traffic
 from harness import kinesis as k
 from harness.kinesis import eventually
 from harness.server import Server
-from pipes.stand_ins import StandIn
 
 DASHBOARDS = {path.stem: json.loads(path.read_text()) for path in (ROOT / "charts/anabranch/dashboards").glob("*.json")}
 #: The label of `anabranch standalone`, as the page about monitoring sets it.

@@ -18,7 +18,10 @@ from e2e.installation import Installation
 from examples import results
 from examples.application import EXAMPLES, manifests_of
 
-PACKAGES = {"cards": ("scikit-learn", "numpy", "scipy", "joblib", "threadpoolctl"), "sentiment": ("vaderSentiment",)}
+PACKAGES = {
+    "cards": ("scikit-learn", "numpy", "scipy", "joblib", "cloudpickle", "threadpoolctl"),
+    "sentiment": ("vaderSentiment",),
+}
 
 
 def copy(source: socket.socket, target: socket.socket) -> None:

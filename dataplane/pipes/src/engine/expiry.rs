@@ -51,7 +51,7 @@ impl OriginTask {
                 debug!(pipe = self.pipe, ?error, "origin not stored, retrying");
                 sleep(BACKOFF).await;
             }
-            pending().await
+            pending::<()>().await;
         };
         tokio::select! {
             biased;

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import http.client
 import json
 import subprocess
 import tempfile
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -69,6 +71,21 @@ class Pod(Server):
         command += [f"--listen={self.address}:{self.shard_port}", f"--shard-port={self.shard_port}"]
         command += [f"--admin-listen=127.0.0.1:{self.admin_port}", f"--data-dir={self.data_dir}"]
         return [*command, f"--encryption-keys={self.folder / 'keys.yaml'}", "--retention-interval=1s"]
+
+    def wait_ready(self, seconds: float) -> None:
+        """Without the Kubernetes API, a pod serves but is not ready: it cannot know which replicas it lacks."""
+
+        def serves() -> bool:
+            assert self.running(), self.log_tail()
+            with closing(http.client.HTTPConnection("127.0.0.1", self.admin_port, timeout=5)) as connection:
+                try:
+                    connection.request("GET", "/readyz")
+                    response = connection.getresponse()
+                    return response.status == 200 or b"has not listed the shards" in response.read()
+                except OSError:
+                    return False
+
+        eventually(serves, seconds=seconds, what=f"{self.name} serves")
 
     def call(self, name: str, seconds: float = 30, **fields: Any) -> Any:
         method = methods()[name]

@@ -26,6 +26,8 @@ HARMLESS = {
     # Whole numbers are accepted too.
     "string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 "
     "&& quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0",
+    "string(self).matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1')) >= 0 "
+    "&& quantity(string(self)).compareTo(quantity('512Mi')) <= 0",
     # They restrict only fields that no release has: sns, webhook, onFailure.s3, apiKey, aws, upsert and indexDate.
     "self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "
     "has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))",

@@ -5,7 +5,7 @@
 {{- /* A check of a permission costs 350,000. An expression may cost 1,000,000 and a policy 10,000,000, so no loop can make them. */}}
 {{- $objectsMax := 16 }}
 {{- $core := "authorizer.group('')" }}
-{{- $worker := .Values.worker.serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) }}
+{{- $worker := (.Values.worker).serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) }}
 {{- $here := "namespace(request.namespace)" }}
 {{- $records := printf "authorizer.group('anabranch.dev').resource('datastreams').subresource('records').%s" $here }}
 apiVersion: admissionregistration.k8s.io/v1

@@ -44,8 +44,8 @@ ZERO = {
     "AnabranchNotReconciled",
     "AnabranchDiskFilling",
 }
-#: No process here has a certificate.
-WITHOUT_VALUE = {"AnabranchCertificateExpiring"}
+#: No process here has a certificate, and no record expires.
+WITHOUT_VALUE = {"AnabranchCertificateExpiring", "AnabranchPipeRecordsExpired"}
 
 MANIFEST = """
 apiVersion: anabranch.dev/v1alpha1

@@ -72,7 +72,7 @@ def test_a_backlog_in_many_shards_passes_beside_a_blocked_pipe(kinesis, make_str
         blocked = {"stream": stream, "decode": "Json", "to": {"http": {"url": url}}}
         process = start("64Mi", blocked=blocked, files=to_files(stream, store.port, decode="Json"))
         eventually(lambda: stored(store) == count * len(plain), seconds=180, what="all records")
-    # The program itself takes 60 MiB in the dev profile. Each pipe would hold more than this without the budget.
+    # The binary itself takes 60 MiB in the dev profile. Each pipe would hold more than this without the budget.
     assert peak_mib(process.process.pid) < (400 if is_compressed else 180)
 
 

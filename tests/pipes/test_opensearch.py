@@ -96,7 +96,7 @@ def bulk(opensearch, request: Request) -> bytes:
 @pytest.mark.nightly
 @pytest.mark.parametrize("between", ["nothing", "another worker", "a split"])
 def test_a_late_request_changes_no_later_version(kinesis, make_stream, start_pipe, opensearch, between):
-    """A proxy gives up on the first request, and OpenSearch gets it after all others."""
+    """A proxy times out on the first request, and OpenSearch gets it after all others."""
     stream = make_stream()
     opensearch.request(stream, "PUT")
 

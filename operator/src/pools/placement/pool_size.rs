@@ -159,16 +159,16 @@ pub fn required_pods(
         .iter()
         .flat_map(|shard| shard.replicas.iter().chain(&shard.voters));
     let last_assigned = assigned.map(|pod| pod.ordinal() + 1).max().unwrap_or(0);
+    // A removed pod was empty, though its claim remains.
     let last_with_logs = candidates
         .iter()
+        .take(current_pods as usize)
         .rposition(|candidate| candidate.may_have_logs);
     let last_with_logs =
         last_with_logs.map_or(0, |index| u32::try_from(index + 1).unwrap_or(u32::MAX));
     (
         target_pods,
-        target_pods
-            .max(last_assigned)
-            .max(last_with_logs.min(current_pods)),
+        target_pods.max(last_assigned).max(last_with_logs),
     )
 }
 
@@ -262,6 +262,11 @@ mod tests {
             required_pods(&[shard_on(1, &[0], 1)], &held, LIMITS, Sizing::of(5)),
             (1, 4),
             "pod 3 has a log"
+        );
+        assert_eq!(
+            required_pods(&[shard_on(1, &[0], 1)], &held, LIMITS, Sizing::of(3)),
+            (1, 1),
+            "pod 3 is removed, so its claim does not keep the others"
         );
     }
 

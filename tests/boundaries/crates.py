@@ -38,7 +38,7 @@ LAYERS = {
     "crds": "user-files",
     "operator": "catalog catalog-kube consumers crds net process shard-api user-files",
 }
-NOT_IN_THE_OPERATOR = ("rocksdb", "openraft")
+NOT_IN_THE_OPERATOR = ("rocksdb", "raft")
 FILE_LINES_MAX = 600
 #: Words that have a standard term in this field; CONTRIBUTING.md lists it.
 OLD_WORDS = re.compile(

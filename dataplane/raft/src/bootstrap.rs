@@ -3,7 +3,7 @@
 //! They are the same on the disk of every initial member. So the group has a leader from its first message on, and a
 //! group with one voter never holds an election.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use anabranch_domain::Bootstrap;
@@ -14,9 +14,9 @@ use anabranch_store::{Family, LogError, WriteSet, commit};
 use crate::ShardSnapshot;
 use crate::group_state::GroupState;
 use crate::membership::encoding::encode_membership;
-use crate::membership::joining;
+use crate::membership::{Host, Membership, StoredMembership, hosts, invalid_replicas, joining};
 use crate::stored_values::{encode_initial_state, encode_position, encode_vote};
-use crate::types::{Host, Membership, StoredMembership, Vote, hosts, log_id};
+use crate::types::Vote;
 
 /// The term of the initial leader. There is no election before it.
 pub(crate) const FIRST_TERM: u64 = 1;
@@ -40,9 +40,7 @@ pub(crate) async fn bootstrap(group: &GroupState) -> Result<(), LogError> {
         index: 0,
     };
     let vote = Vote::new_committed(FIRST_TERM, leader);
-    let ids: BTreeSet<u64> = voters.keys().copied().collect();
-    let membership = Membership::new(vec![ids], voters);
-    let membership = membership.map_err(|error| LogError::InvalidReplicas(error.to_string()))?;
+    let membership = Membership::of_voters(voters).ok_or_else(invalid_replicas)?;
     let entry_position = journal.entry_position().expect("the log is loaded");
     let builder = EntryBuilder::membership(entry_position, &encode_membership(&membership));
     let (entry, bytes) = builder.place_as_entry(shard, first);
@@ -53,7 +51,10 @@ pub(crate) async fn bootstrap(group: &GroupState) -> Result<(), LogError> {
         phase: entry_position.phase,
         epoch: entry_position.epoch,
         children: Vec::new(),
-        membership: StoredMembership::new(Some(log_id(first)), membership),
+        membership: StoredMembership {
+            position: Some(first),
+            members: membership,
+        },
     };
     let mut set = WriteSet::new();
     let mut put = |item, bytes: Vec<u8>| {

@@ -3,23 +3,20 @@
 //! **Invariant:** proposals go only to a leader that has applied everything before its own term. So its next entry is
 //! placed at the real end of the log, and it knows every append token that was ever acknowledged.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::PodName;
 use anabranch_store::LogError;
-use openraft::ServerState;
-use openraft::alias::CommittedLeaderIdOf;
-use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::group_state::GroupState;
 use crate::leadership::{Leader, Leadership};
-use crate::proto::request::Call;
+use crate::pod_loop::ReplicaHandle;
 use crate::proto::response::Answer;
 use crate::quorum::{Ballot, Quorum};
-use crate::running::RaftHandle;
-use crate::types::{Vote, committed_leader_id};
-use crate::{Types, transport};
+use crate::transport::messages;
+use crate::types::{LeaderId, Vote};
 
 /// How long a replica tries to become the leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,36 +42,23 @@ pub struct Election<'a>(pub(crate) &'a GroupState);
 impl Election<'_> {
     /// Returns once this replica leads and has caught up. Fails with [`LogError::NotLeader`] if another replica leads
     /// or this one is not elected in time.
-    pub(crate) async fn lead(
-        self,
-        raft: &RaftHandle,
-        is_restored: bool,
-    ) -> Result<CommittedLeaderIdOf<Types>, LogError> {
+    pub(crate) async fn lead(self, replica: &Arc<ReplicaHandle>) -> Result<LeaderId, LogError> {
         let leadership = Leadership(self.0);
         let not_leader = |leader| Err(LogError::NotLeader { leader });
         let deadline = Instant::now() + ELECTION_TIMEOUT;
         let mut next_round = Instant::now();
-        if is_restored {
-            // No election is needed: it leads as soon as the library has read its log.
-            next_round += VOTE_ROUND_TIMEOUT;
-        }
-        // One receiver for all rounds: a new one reports the current metrics as a change, which would end every wait
-        // at once.
-        let mut changes = raft.metrics();
         loop {
-            let (state, term, has_quorum) = {
-                let metrics = raft.metrics();
-                let metrics = metrics.borrow_watched();
-                let has_quorum = metrics.last_quorum_acked.is_some();
-                (metrics.state, metrics.current_term, has_quorum)
-            };
-            if state == ServerState::Leader {
-                if has_quorum && leadership.has_caught_up(term) {
+            let changed = replica.changed();
+            let (leads, has_quorum) = replica.look(|replica| {
+                replica.check_running()?;
+                Ok::<_, LogError>((replica.leadership(), replica.has_quorum()))
+            })?;
+            if let Some(leader) = leads {
+                if has_quorum && leadership.has_caught_up(leader) {
                     let mut suspicion = self.0.suspicion();
                     suspicion.leaderless_since = None;
                     suspicion.is_asked_to_lead = false;
-                    drop(suspicion);
-                    return Ok(committed_leader_id(term, self.0.settings.node));
+                    return Ok(leader);
                 }
             } else {
                 if let Leader::Other(pod) = leadership.leader() {
@@ -97,21 +81,14 @@ impl Election<'_> {
                         }
                     }
                     next_round = Instant::now() + VOTE_ROUND_TIMEOUT;
-                    let campaigned = raft.trigger().elect(false).await;
-                    campaigned.map_err(|fatal| self.0.library_error(&fatal))?;
+                    replica.try_change(|replica| replica.campaign(false))?;
                 }
             }
             if Instant::now() >= deadline {
                 return not_leader(None);
             }
-            tokio::select! {
-                () = self.0.journal.advanced().notified() => {}
-                has_more = changes.changed() => {
-                    // The group stopped meanwhile, for example after a failed write.
-                    has_more.map_err(|stopped| self.0.library_error(&stopped))?;
-                }
-                () = sleep(ELECTION_POLL_INTERVAL) => {}
-            }
+            // Which pods are alive changes without a notice.
+            let _ = timeout(ELECTION_POLL_INTERVAL, changed).await;
         }
     }
 
@@ -128,7 +105,7 @@ impl Election<'_> {
             return PreVote::Won;
         };
         let known = self.0.journal.with(|state| {
-            let term = state.vote.map_or(0, |vote| vote.leader_id.term);
+            let term = state.vote.map_or(0, |vote| vote.leader.term);
             (Quorum::of(state), term, state.last, state.vote)
         });
         let Some((applied, term, last, vote_before)) = known else {
@@ -136,7 +113,7 @@ impl Election<'_> {
         };
         let quorum = Quorum::of_election(self.0).unwrap_or(applied);
         let vote = Vote::new(term + 1, self.0.settings.node);
-        let call = Call::RequestVote(transport::pre_vote_to_proto(&vote, last));
+        let call = messages::pre_vote_to_proto(vote, last);
         let asked = quorum.ask(self.0, &call, PRE_VOTE_TIMEOUT, |answer| match answer {
             Ok(Answer::Voted(voted)) if voted.is_granted => Ballot::Granted,
             Ok(Answer::Voted(voted)) => Ballot::Refused(voted.leader.parse().ok()),

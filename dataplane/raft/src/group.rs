@@ -2,16 +2,12 @@
 //! borrows the shared [`GroupState`].
 
 use std::fmt;
-use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::{Bootstrap, ReplicaId};
 use anabranch_store::LogError;
 use anabranch_store::entry::{Close, EntryBuilder};
-use futures_util::FutureExt;
-use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::ClientWriteResult;
 
 use crate::election::Election;
 use crate::group_state::GroupState;
@@ -19,11 +15,13 @@ use crate::leadership::Leadership;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::lifecycle::{LeaderState, Lifecycle};
 use crate::membership::{MembershipChange, forced};
+use crate::proposal_responder::ProposalResponder;
 use crate::read_index::ReadIndex;
 use crate::repair::LogRepair;
+use crate::replica::Replica;
 use crate::running::Running;
 use crate::transport::receive::Receiver;
-use crate::{GroupSettings, Journal, Outcome, Proposal, ProposalResponder, Types, trimming};
+use crate::{GroupSettings, Journal, Outcome, trimming};
 
 /// This process's replica of one shard's Raft group.
 pub struct Group(GroupState);
@@ -75,24 +73,16 @@ impl Group {
         builder: EntryBuilder,
         respond: impl FnOnce(Option<Outcome>) + Send + 'static,
     ) {
-        let responder = ProposalResponder::new(move |result: Option<ClientWriteResult<Types>>| {
-            respond(result.and_then(Result::ok).map(|response| response.data));
-        });
-        let Some(Running {
-            raft,
+        let responder = ProposalResponder::new(respond);
+        let running = self.0.running().clone();
+        if let Some(Running {
+            replica,
             leader: Some(leader),
             ..
-        }) = self.0.running().clone()
-        else {
-            return;
-        };
-        let write = raft
-            .write(Proposal::New(builder))
-            .responder(responder)
-            .with_leader(leader);
-        // The channel has room for all proposals of a shard, so the first poll completes the call. If it did not,
-        // dropping the call would respond with `None`.
-        let _ = write.into_future().now_or_never();
+        }) = running
+        {
+            replica.change(|replica| replica.propose(leader, builder, responder));
+        }
     }
 
     /// Trims the log through entry `index`.
@@ -109,16 +99,13 @@ impl Group {
     pub fn replicated_term(&self) -> Option<u64> {
         self.0.settings.peers.as_ref()?;
         let vote = self.0.journal.with(|state| state.vote).flatten()?;
-        self.0.has_peers().then_some(vote.leader_id.term)
+        self.0.has_peers().then_some(vote.leader.term)
     }
 
     /// Whether every replica has the whole log. Only then may the leader stop.
     pub fn is_fully_replicated(&self) -> bool {
-        if !self.0.has_peers() {
-            return true;
-        }
-        let running = self.0.running().clone();
-        running.is_none_or(|running| running.is_fully_replicated())
+        let replica = self.0.replica();
+        replica.is_none_or(|replica| replica.look(Replica::is_fully_replicated))
     }
 
     /// Whether a message of another replica arrived within the last `duration`.
@@ -162,11 +149,9 @@ impl Group {
 
 impl fmt::Debug for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let running = self.0.running().clone();
-        let metrics = running.map(|it| it.raft.metrics().borrow_watched().to_string());
         f.debug_struct("Group")
             .field("shard", &self.0.journal.shard())
-            .field("running", &metrics)
+            .field("running", &self.0.replica())
             .finish_non_exhaustive()
     }
 }

@@ -8,6 +8,7 @@ use anabranch_domain::Bootstrap;
 use anabranch_store::LogError;
 use tokio::time::Instant;
 
+use crate::pod_loop::ReplicaHandle;
 use crate::repair::LogRepair;
 use crate::running::Running;
 use crate::{GroupSettings, Journal};
@@ -70,6 +71,11 @@ impl GroupState {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// `None` while the group is stopped.
+    pub(crate) fn replica(&self) -> Option<Arc<ReplicaHandle>> {
+        Some(self.running().as_ref()?.replica.clone())
+    }
+
     pub(crate) fn suspicion(&self) -> MutexGuard<'_, LeaderSuspicion> {
         self.suspicion
             .lock()
@@ -103,13 +109,5 @@ impl GroupState {
             peers.set_readable(self.journal.shard(), !is_damaged);
         }
         loaded
-    }
-
-    /// The cause of a failure of the Raft library: the disk error behind it, if there is one.
-    pub(crate) fn library_error(&self, error: &impl std::fmt::Display) -> LogError {
-        match self.journal.last_failure() {
-            Some(error) => LogError::Store(error),
-            None => LogError::Raft(error.to_string()),
-        }
     }
 }

@@ -7,17 +7,16 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use anabranch_domain::shard_state::Applied;
-use anabranch_domain::{HighWatermark, InitialState, ShardCommand, ShardUid, Timestamp};
-use anabranch_store::entry::{Entry, EntryBuilder, EntryPosition, Envelope, Position};
+use anabranch_domain::{HighWatermark, InitialState, ShardUid, Timestamp};
+use anabranch_store::entry::{Entry, EntryPosition, Envelope, Position};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
 use anabranch_store::{Family, LogError, Store, StoreError, WriteSet, commit, run_blocking};
-use bytes::Bytes;
 use tokio::sync::Notify;
 
 use super::{ShardSnapshot, TailCache, recovery};
 use crate::in_flight::InFlightWrites;
 use crate::log_state::LogState;
+use crate::stored_values::encode_position;
 
 /// One shard's log.
 pub struct Journal {
@@ -36,7 +35,7 @@ pub struct Journal {
     /// Asynchronous durability: entries are acknowledged from memory, before they are on stable storage.
     has_async_durability: AtomicBool,
     is_destroyed: AtomicBool,
-    /// The first failed write since the load. The library reports only texts, so the cause is kept here.
+    /// The first failed write since the load. A proposer learns only that it has no outcome, so the cause is kept here.
     failure: Mutex<Option<StoreError>>,
 }
 
@@ -265,13 +264,6 @@ impl Journal {
         &self.advanced
     }
 
-    /// Places `builder` at `position` and adds it to the log in memory. Returns its bytes for the disk.
-    pub fn place(&self, builder: EntryBuilder, position: Position) -> Bytes {
-        let (entry, bytes) = builder.place_as_entry(self.shard, position);
-        self.append(entry, bytes.len());
-        bytes
-    }
-
     /// Adds `entry` to the log in memory.
     pub fn append(&self, entry: Entry, entry_bytes: usize) {
         let index = entry.key().index;
@@ -279,16 +271,14 @@ impl Journal {
         self.cache.insert(&self.this, index, entry_bytes);
     }
 
-    /// Applies the entry at `position` and wakes waiting readers.
-    pub fn apply(
-        &self,
-        position: Position,
-        envelope: Option<&Envelope>,
-        command: &ShardCommand,
-    ) -> Applied {
-        let applied = self.with_mut(|state| state.apply(position, envelope, command));
-        self.advanced.notify_waiters();
-        applied.expect("the log is loaded while its group runs")
+    /// Puts `entries`, which end right before those in memory, back into memory.
+    pub(crate) fn restore_tail(&self, entries: Vec<Entry>) {
+        let size = |entry: &Entry| (entry.key().index, entry.payload().len());
+        let sizes: Vec<_> = entries.iter().map(size).collect();
+        self.with_mut(|state| state.restore_tail(entries));
+        for (index, bytes) in sizes {
+            self.cache.insert(&self.this, index, bytes);
+        }
     }
 
     /// Drops the entries up to `index` from memory, as far as they are applied and on disk.
@@ -311,33 +301,32 @@ impl Journal {
     }
 
     /// The snapshot at the start of the trimmed log, for replicas that are further behind. `None` if nothing was
-    /// trimmed.
+    /// trimmed, or more is trimmed meanwhile. Blocks.
     pub fn trimmed_snapshot(&self) -> Result<Option<ShardSnapshot>, LogError> {
         let ends = self.with(|state| (state.purged, state.first_index()));
         let Some((Some(purged), first)) = ends else {
             return Ok(None);
         };
         let next = self.envelope(first)?;
-        Ok(self.with(|state| state.snapshot_at(purged, next.as_ref())))
+        // Without the next entry, the snapshot has the newest values. They are right only if nothing else was applied.
+        let is_current = |state: &LogState| next.is_some() || state.applied == Some(purged);
+        let snapshot = |state: &LogState| state.snapshot_at(purged, next.as_ref());
+        Ok(self
+            .with(|state| is_current(state).then(|| snapshot(state)))
+            .flatten())
     }
 
-    /// The snapshot at the position up to which the log is about to be trimmed, otherwise at the last applied entry.
-    pub fn snapshot_to_trim(&self) -> Result<ShardSnapshot, LogError> {
-        let goal = self.with(|state| state.trim_goal.or(state.applied));
-        let Some(goal) = goal.flatten() else {
-            let empty = self.with(LogState::snapshot);
-            return empty.ok_or(LogError::Reloading);
-        };
-        let next = self.envelope(goal.index + 1)?;
-        let snapshot = self.with(|state| {
-            let next = next.filter(|_| Some(goal) < state.applied);
-            state.snapshot_at(goal, next.as_ref())
-        });
-        snapshot.ok_or(LogError::Reloading)
-    }
-
-    /// Restarts the log from a snapshot of the leader, which is already on disk.
-    pub fn install(&self, snapshot: &ShardSnapshot) {
+    /// Replaces the log with the leader's `snapshot` at `position`: in memory now, and on disk with `set`.
+    pub(crate) fn install(&self, set: &mut WriteSet, snapshot: &ShardSnapshot, position: Position) {
+        let position = encode_position(self.shard, position);
+        for (item, value) in [
+            (RaftItem::Snapshot, snapshot.encode(self.shard)),
+            (RaftItem::Purged, position.clone()),
+            (RaftItem::Committed, position),
+        ] {
+            set.put_critical(Family::Raft, self.key(item), value);
+        }
+        set.delete_range(Family::Log, LogKey::all(self.shard));
         self.with_mut(|state| state.install(snapshot));
         self.advanced.notify_waiters();
     }
@@ -348,31 +337,27 @@ impl Journal {
             return Ok(());
         };
         let mut set = WriteSet::new();
-        let value = crate::stored_values::encode_position(self.shard, committed);
+        let value = encode_position(self.shard, committed);
         set.put_critical(Family::Raft, self.key(RaftItem::Committed), value);
         commit(&*self.store, set).await
     }
 
-    /// Deletes the entries up to `purged`, and writes a snapshot in the same batch.
-    pub async fn purge_through(&self, purged: Position) -> Result<(), StoreError> {
-        let mut set = WriteSet::new();
-        let first = self.with(LogState::first_index).unwrap_or(0);
-        let purged_value = crate::stored_values::encode_position(self.shard, purged);
-        set.put_critical(Family::Raft, self.key(RaftItem::Purged), purged_value);
+    /// Adds a snapshot of the applied state to `set`.
+    pub(crate) fn add_snapshot(&self, set: &mut WriteSet) {
         if let Some(snapshot) = self.with(LogState::snapshot) {
-            set.put_critical(
-                Family::Raft,
-                self.key(RaftItem::Snapshot),
-                snapshot.encode(self.shard),
-            );
+            let value = snapshot.encode(self.shard);
+            set.put_critical(Family::Raft, self.key(RaftItem::Snapshot), value);
         }
-        set.delete_range(
-            Family::Log,
-            LogKey::between(self.shard, first, purged.index + 1),
-        );
-        commit(&*self.store, set).await?;
-        self.with_mut(|state| state.purge(purged));
-        Ok(())
+    }
+
+    /// Adds the deletion of the entries up to `purged` to `set`, with a snapshot.
+    pub(crate) fn add_purge(&self, set: &mut WriteSet, purged: Position) {
+        let first = self.with(LogState::first_index).unwrap_or(0);
+        let value = encode_position(self.shard, purged);
+        set.put_critical(Family::Raft, self.key(RaftItem::Purged), value);
+        self.add_snapshot(set);
+        let entries = LogKey::between(self.shard, first, purged.index + 1);
+        set.delete_range(Family::Log, entries);
     }
 
     /// Whether the data of the shard is deleted, or about to be.

@@ -12,8 +12,9 @@ use tokio::time::Instant;
 
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
+use crate::membership::Host;
 use crate::quorum::Quorum;
-use crate::types::Host;
+use crate::types::{LeaderId, Vote};
 
 /// How long a group may have no leader before a replica campaigns: another election may be in progress.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -50,8 +51,8 @@ impl Leadership<'_> {
             return Leader::This;
         };
         let known = self.0.journal.with(|state| {
-            let vote = state.vote.filter(|vote| vote.committed)?;
-            let node = vote.leader_id.node_id;
+            let vote = state.vote.filter(|vote| vote.is_committed)?;
+            let node = vote.leader.node;
             let host = state.hosts().find(|(known, _)| *known == node);
             Some((node, host.and_then(|(_, host)| host.0.clone())))
         });
@@ -105,8 +106,8 @@ impl Leadership<'_> {
             if state.is_joining {
                 return Vec::new();
             }
-            let ids: Vec<_> = state.membership.voter_ids().collect();
-            let voters = state.hosts().filter(|(node, _)| ids.contains(node));
+            let members = &state.membership.members;
+            let voters = state.hosts().filter(|(node, _)| members.has_voter(*node));
             let replica =
                 |(node, host): (u64, &Host)| host.0.clone().map(|pod| ReplicaId { node, pod });
             voters.filter_map(replica).collect()
@@ -119,19 +120,21 @@ impl Leadership<'_> {
 
     pub(crate) fn is_voter(self) -> bool {
         let node = self.0.settings.node;
-        let known = self.0.journal.with(|state| {
-            let mut voters = state.membership.voter_ids();
-            (state.is_joining, voters.any(|voter| voter == node))
-        });
+        let known = self
+            .0
+            .journal
+            .with(|state| (state.is_joining, state.membership.members.has_voter(node)));
         // A new voter may have the longest log before it has applied its promotion. Then no other can be elected.
         let is_promoted = || Quorum::of_election(self.0).is_some_and(|it| it.has_voter(node));
         known.is_some_and(|(is_joining, is_voter)| !is_joining && (is_voter || is_promoted()))
     }
 
-    /// Whether this replica has applied everything up to the first entry of its own term `term`.
-    pub(crate) fn has_caught_up(self, term: u64) -> bool {
+    /// Whether this replica has applied everything up to the first entry of its own leadership `leader`, and has stored its vote.
+    pub(crate) fn has_caught_up(self, leader: LeaderId) -> bool {
         let caught_up = self.0.journal.with(|state| {
-            state.applied == state.last && state.last.is_some_and(|last| last.term == term)
+            state.applied == state.last
+                && state.last.map(LeaderId::of) == Some(leader)
+                && state.vote == Some(Vote::for_leader(leader))
         });
         caught_up == Some(true)
     }
@@ -142,8 +145,7 @@ impl Leadership<'_> {
         let Some(running) = running.filter(|_| self.0.has_peers()) else {
             return false;
         };
-        let leader = running.leader.as_ref();
-        leader.is_some_and(|leader| !running.is_leader_of_term(leader.term))
+        running.leader.is_some() && running.leader != running.leadership()
     }
 
     /// Whether this replica should campaign now: the leader is down and it is this replica's turn, or this replica
@@ -159,7 +161,7 @@ impl Leadership<'_> {
             }
             Leader::This => {
                 let running = self.0.running().clone();
-                let is_leader = running.is_some_and(|running| running.is_leader());
+                let is_leader = running.is_some_and(|running| running.leadership().is_some());
                 // After a clean stop nothing is unfinished, unless another replica reports otherwise.
                 !is_leader && (!self.0.is_cleanly_stopped() || self.0.suspicion().is_asked_to_lead)
             }
@@ -200,7 +202,7 @@ impl Leadership<'_> {
     fn leader_is_down(self) -> bool {
         self.0
             .journal
-            .with(|state| state.vote.is_some_and(|vote| vote.committed))
+            .with(|state| state.vote.is_some_and(|vote| vote.is_committed))
             == Some(true)
     }
 

@@ -2,16 +2,17 @@
 //! it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_store::LogError;
-use openraft::ServerState;
-use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use crate::group_state::GroupState;
 use crate::lifecycle::Lifecycle;
-use crate::running::{RaftHandle, Running};
+use crate::pod_loop::ReplicaHandle;
+use crate::replica::Replica;
+use crate::transport;
 
 /// How long the target may take to be elected.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(400);
@@ -24,36 +25,22 @@ impl LeadershipTransfer<'_> {
     /// Transfers the leadership to the living voter that has most of the log. Does nothing if this replica does not
     /// lead.
     pub async fn to_any(self) {
-        let Some(running) = self.0.running().clone() else {
+        let (Some(replica), Some(peers)) = (self.0.replica(), &self.0.settings.peers) else {
             return;
         };
-        let Some(peers) = &self.0.settings.peers else {
-            return;
-        };
-        if !running.is_leader() {
-            return;
-        }
-        let raft = &running.raft;
-        let own = self.0.settings.node;
-        let targets = self.0.journal.with(|state| {
-            let voters: BTreeSet<u64> = state.membership.voter_ids().collect();
-            let others = state.hosts().filter(|(node, host)| {
-                let is_alive = |pod| peers.is_alive(pod, *node);
-                *node != own && voters.contains(node) && host.0.as_ref().is_some_and(is_alive)
+        let target = replica.look(|replica| {
+            let (members, _) = replica.members();
+            let others = members.hosts().iter().filter(|(node, host)| {
+                let is_alive = |pod| peers.is_alive(pod, **node);
+                **node != peers.node()
+                    && members.has_voter(**node)
+                    && host.0.as_ref().is_some_and(is_alive)
             });
-            others.map(|(node, _)| node).collect::<Vec<_>>()
+            let others = others.map(|(node, _)| *node);
+            others.max_by_key(|node| replica.matched(*node))
         });
-        let target = {
-            let metrics = raft.data_metrics();
-            let metrics = metrics.borrow_watched();
-            let matched = |node: &u64| {
-                let replication = metrics.replication.as_ref()?;
-                replication.get(node).copied().flatten()
-            };
-            targets.into_iter().flatten().max_by_key(matched)
-        };
         if let Some(target) = target {
-            transfer(raft, target).await;
+            self.transfer(&replica, target).await;
         }
     }
 
@@ -63,43 +50,45 @@ impl LeadershipTransfer<'_> {
         let Some(running) = self.0.running().clone() else {
             return Err(LogError::Reloading);
         };
-        let Running { raft, .. } = &running;
         if target == self.0.settings.node {
             return Ok(());
         }
-        let is_voter = {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let mut voters = metrics.membership_config.voter_ids();
-            voters.any(|voter| voter == target)
-        };
+        let is_voter = running.replica.look(|it| it.members().0.has_voter(target));
         if !is_voter || !running.are_caught_up(&BTreeSet::from([target])).await {
             let reason = "the target is not a voter, or lacks too much of the log";
             return Err(LogError::LeadershipNotTransferred(reason));
         }
-        if transfer(raft, target).await {
+        if self.transfer(&running.replica, target).await {
             return Ok(());
         }
-        // After a transfer request the library refuses proposals until a new term begins. So this replica starts one.
-        let elected = raft.trigger().elect(false).await;
-        elected.map_err(|fatal| self.0.library_error(&fatal))?;
         let reason = "the target was not elected in time";
         Err(LogError::LeadershipNotTransferred(reason))
     }
+
+    /// Whether `replica` gave up the leadership in time.
+    async fn transfer(self, replica: &Arc<ReplicaHandle>, target: u64) -> bool {
+        let pod = replica.look(|it| it.members().0.hosts().get(&target)?.0.clone());
+        let (Some(peers), Some(pod)) = (&self.0.settings.peers, pod) else {
+            return false;
+        };
+        let Some(transfer) = replica.change(|it| it.begin_transfer(target)) else {
+            return false;
+        };
+        let _abort = AbortOnDrop(replica);
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
+        let request = transport::request(self.0.journal.shard(), target, transfer.to_proto());
+        // Only the vote request of the target shows that it has worked.
+        let _ = timeout_at(deadline, peers.link(&pod).call(request)).await;
+        let has_ended = |it: &Replica| it.leadership().is_none().then_some(());
+        replica.wait_for(deadline, has_ended).await.is_some()
+    }
 }
 
-/// Whether `raft` gave up the leadership in time.
-async fn transfer(raft: &RaftHandle, target: u64) -> bool {
-    if raft.trigger().transfer_leader(target).await.is_err() {
-        return false;
+/// Lets a replica that still leads take proposals again, also if the caller is cancelled.
+struct AbortOnDrop<'a>(&'a Arc<ReplicaHandle>);
+
+impl Drop for AbortOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.change(Replica::abort_transfer);
     }
-    let transferred = timeout(TRANSFER_TIMEOUT, async {
-        let mut metrics = raft.metrics();
-        while metrics.borrow_watched().state == ServerState::Leader {
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    });
-    transferred.await.is_ok()
 }

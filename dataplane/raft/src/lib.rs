@@ -1,20 +1,22 @@
 //! Replicates each shard with its own Raft group. The log of the group is the shard's data.
 //!
-//! This is the only crate that uses the `openraft` library. It does not know about batching, limits or API requests:
+//! This is the only crate that uses the Raft library, raft-rs. It does not know about batching, limits or API requests:
 //! a [`Group`] takes finished entries and reports when each is committed and applied.
 //!
 //! ```text
-//!  shard ── propose ──► Group ──► openraft core ── append ──► LogStore ──► store (group commit)
-//!    ▲                                  ▲                                         │
-//!    └─ ProposalResponder ◄─ StateMachine ◄─────────── IOFlushed ◄───────────────┘
+//!  shard ── propose ──► Group ──► replica ──► loop of the pod ──► store (group commit), peers
+//!    ▲                               ▲              │  │
+//!    │                               └── written ───┘  │
+//!    └──────────────────────── outcome ────────────────┘
 //! ```
 //!
 //! **Invariants.** An entry is acknowledged only after a majority has it on stable storage (with asynchronous
-//! durability: in memory) and the leader has applied it. An idle group is stopped: it has no task, no timer and no
-//! open channel. Records are stored only in the log. The state machine is a few integers that follow from the last
+//! durability: in memory) and the leader has applied it. No group has a task or a timer of its own, and an idle
+//! one is stopped. Records are stored only in the log. The state machine is a few integers that follow from the last
 //! entry.
 
 mod bootstrap;
+mod catch_up;
 mod election;
 mod group;
 mod group_settings;
@@ -24,15 +26,17 @@ mod journal;
 mod leadership;
 mod leadership_transfer;
 mod lifecycle;
+mod log_start;
 mod log_state;
-mod log_store;
 mod membership;
+mod pod_loop;
 mod proposal_responder;
 mod proto;
 mod quorum;
 mod read_index;
 mod recovery;
 mod repair;
+mod replica;
 mod running;
 mod state_machine;
 mod stored_values;
@@ -43,27 +47,21 @@ mod trimming;
 mod types;
 
 #[cfg(test)]
-mod conformance_test;
-#[cfg(test)]
 mod fuzz_test;
 #[cfg(test)]
 #[path = "../../store/tests/golden_file.rs"]
 mod golden_file;
+#[cfg(test)]
+mod replica_test;
 
 pub use group::Group;
 pub use group_settings::GroupSettings;
 pub use journal::Journal;
 pub use lifecycle::LeaderState;
-pub use proposal_responder::ProposalResponder;
 pub use recovery::PIPELINE_ENTRIES_MAX;
 pub use repair::{Damage, RepairAttempts, RepairOutcome};
-pub use state_machine::StateMachine;
 pub use stored_values::ShardSnapshot;
 pub use tail_cache::TailCache;
 pub use throttle::FollowerThrottle;
 pub use transport::{Directory, Locate, Peers, RaftServer};
-pub use types::{Outcome, Proposal, Types};
-
-/// An encoded [`ShardSnapshot`], as it is sent to another replica.
-#[derive(Clone, Debug)]
-pub struct SnapshotBytes(Vec<u8>);
+pub use types::Outcome;

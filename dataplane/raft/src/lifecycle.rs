@@ -11,24 +11,24 @@
 //! A group has no timer of its own: a replica campaigns when the leader's pod is silent ([`Peers`](crate::Peers)),
 //! not when the shard is.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anabranch_domain::ShardId;
 use anabranch_store::entry::EntryPosition;
 use anabranch_store::{LogError, StoreError};
-use openraft::Raft;
 use tokio::time::{Instant, timeout};
 
-use crate::bootstrap::{FIRST_TERM, bootstrap};
+use crate::bootstrap::bootstrap;
+use crate::catch_up::CatchUp;
 use crate::election::Election;
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
-use crate::log_store::LogStore;
-use crate::running::{RaftHandle, Running};
-use crate::transport::network::Network;
-use crate::types::committed_leader_id;
-use crate::{RepairAttempts, StateMachine};
+use crate::pod_loop::ReplicaHandle;
+use crate::replica::Replica;
+use crate::running::Running;
+use crate::{RepairAttempts, log_start};
 
 /// How long a process waits at its end for unfinished writes. A disk that hangs must not keep it.
 const LAST_WRITES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,14 +49,9 @@ impl Lifecycle<'_> {
     /// Starts the group if it is stopped, and makes this replica its leader.
     pub(crate) async fn start(self) -> Result<LeaderState, LogError> {
         let _one_at_a_time = self.0.lifecycle_lock.lock().await;
-        let raft = self.start_replica().await?;
-        if self.0.has_peers() {
-            let is_restored = self
-                .0
-                .running()
-                .as_ref()
-                .is_some_and(|running| running.is_restored);
-            let leader = Election(self.0).lead(&raft, is_restored).await?;
+        let running = self.start_replica().await?;
+        if running.leader.is_none() || running.leader != running.leadership() {
+            let leader = Election(self.0).lead(&running.replica).await?;
             if let Some(running) = &mut *self.0.running() {
                 running.leader = Some(leader);
             }
@@ -69,9 +64,9 @@ impl Lifecycle<'_> {
     }
 
     /// Starts the group if it is stopped, as a leader or a follower. The caller holds the lifecycle lock.
-    async fn start_replica(self) -> Result<RaftHandle, LogError> {
+    async fn start_replica(self) -> Result<Running, LogError> {
         if let Some(running) = &*self.0.running() {
-            return Ok(running.raft.clone());
+            return Ok(running.clone());
         }
         if self.0.has_ended.load(Ordering::Acquire) {
             return Err(LogError::Store(StoreError::Closed));
@@ -83,18 +78,14 @@ impl Lifecycle<'_> {
         self.watch_hosts();
         self.load_recent_appends().await?;
         let running = self.launch().await?;
-        let raft = running.raft.clone();
-        *self.0.running() = Some(running);
-        Ok(raft)
+        *self.0.running() = Some(running.clone());
+        Ok(running)
     }
 
     /// The group for a message of another replica: starts it if it is stopped.
-    pub(crate) async fn running_or_start(self) -> Result<RaftHandle, LogError> {
-        if let Some(running) = &*self.0.running() {
-            return Ok(running.raft.clone());
-        }
+    pub(crate) async fn running_or_start(self) -> Result<Arc<ReplicaHandle>, LogError> {
         let _one_at_a_time = self.0.lifecycle_lock.lock().await;
-        self.start_replica().await
+        Ok(self.start_replica().await?.replica)
     }
 
     /// Monitors every pod that has a replica.
@@ -135,32 +126,26 @@ impl Lifecycle<'_> {
         let GroupState {
             journal, settings, ..
         } = self.0;
-        let node = settings.node;
-        let has_peers = self.0.has_peers();
-        let restores_leader = !has_peers || self.0.is_cleanly_stopped.swap(false, Ordering::AcqRel);
-        let raft = Raft::new(
-            node,
-            settings.library_config(restores_leader),
-            Network::new(journal.clone(), settings.peers.clone()),
-            LogStore::new(
-                journal.clone(),
-                self.0.repair.clone(),
-                settings.follower_throttle.clone(),
-            ),
-            StateMachine::new(journal.clone()),
-        );
-        let raft = raft.await.map_err(|fatal| self.0.library_error(&fatal))?;
+        log_start::load_unapplied(self.0).await?;
+        let firsts = log_start::first_entries(self.0).await?;
+        let replica = Replica::new(journal.clone(), settings, &firsts)?;
+        let catch_up = CatchUp {
+            journal: journal.clone(),
+            repair: self.0.repair.clone(),
+            throttle: settings.follower_throttle.clone(),
+        };
+        let replica = ReplicaHandle::new(replica, settings, catch_up);
+        // It leads without an election only if this disk has lost nothing that another replica may have.
+        let resumes =
+            !self.0.has_peers() || self.0.is_cleanly_stopped.swap(false, Ordering::AcqRel);
+        if resumes {
+            replica.try_change(Replica::resume)?;
+        }
         let vote = journal.with(|state| state.vote).flatten();
-        let was_leader = vote.is_some_and(|vote| vote.committed && vote.leader_id.node_id == node);
-        let leader = (!has_peers).then(|| {
-            let term = vote.map_or(FIRST_TERM, |vote| vote.leader_id.term);
-            committed_leader_id(term, node)
-        });
         Ok(Running {
-            raft,
-            leader,
-            is_restored: restores_leader && was_leader,
-            crashed: vote.filter(|_| was_leader && !restores_leader),
+            replica,
+            leader: None,
+            crashed: vote.filter(|vote| vote.elected(settings.node) && !resumes),
             started_at: Instant::now(),
         })
     }
@@ -174,22 +159,22 @@ impl Lifecycle<'_> {
     /// Stops the group for good: later starts fail. The next process that opens the disk is then its only writer.
     pub(crate) async fn end(self) {
         self.0.has_ended.store(true, Ordering::Release);
-        self.stop().await;
-        let _ = timeout(LAST_WRITES_TIMEOUT, self.0.journal.in_flight.drained()).await;
+        let _ = timeout(LAST_WRITES_TIMEOUT, self.stop()).await;
     }
 
     async fn stop_locked(self) {
         let running = self.0.running().take();
-        let Some(Running { raft, crashed, .. }) = running else {
+        let Some(Running {
+            replica, crashed, ..
+        }) = running
+        else {
             return;
         };
-        // The error of a group that failed before was reported then.
-        let _ = raft.shutdown().await;
-        if !self.0.has_peers() {
-            return;
-        }
+        replica.change(Replica::stop);
         self.0.journal.in_flight.drained().await;
-        if self.0.journal.last_failure().is_none() {
+        if replica.look(Replica::has_failed) {
+            self.0.journal.unload();
+        } else if self.0.has_peers() {
             // The next start then reads the commit index from disk and does not ask the other replicas.
             let stored = self.0.journal.store_commit_index().await;
             let vote = self.0.journal.with(|state| state.vote).flatten();
@@ -204,15 +189,27 @@ impl Lifecycle<'_> {
         let _one_at_a_time = self.0.lifecycle_lock.lock().await;
         self.stop_locked().await;
         self.0.is_cleanly_stopped.store(false, Ordering::Release);
-        self.0.journal.in_flight.drained().await;
         self.0.journal.unload();
+    }
+
+    /// Returns why `replica` has not answered a request. Stops it if it has failed and still runs.
+    pub(crate) async fn stop_if_failed(self, replica: &Arc<ReplicaHandle>) -> LogError {
+        let error = replica.look(Replica::check_running).err();
+        let error = error.unwrap_or(LogError::Reloading);
+        if replica.look(Replica::has_failed) {
+            let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+            if self.0.replica().is_some_and(|it| Arc::ptr_eq(&it, replica)) {
+                tracing::warn!(shard = %self.0.journal.shard(), %error, "replica failed, reading its log again");
+                self.stop_locked().await;
+            }
+        }
+        error
     }
 
     /// Stops the group and deletes all its data.
     pub(crate) async fn destroy(self) -> Result<(), LogError> {
         let _one_at_a_time = self.0.lifecycle_lock.lock().await;
         self.stop_locked().await;
-        self.0.journal.in_flight.drained().await;
         Ok(self.0.journal.destroy().await?)
     }
 }

@@ -1,7 +1,7 @@
 //! One shard's log in memory: its first and last position, the applied state and the newest entries.
 //!
-//! Pure: it neither reads the disk nor waits. **Invariant:** `tail` is contiguous and ends at `last`. It contains
-//! every entry that is not applied yet or not on disk yet.
+//! Pure: it neither reads the disk nor waits. **Invariant:** `tail` is contiguous and ends at `last`. While the group
+//! runs, it contains every entry that is not applied yet or not on disk yet.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,8 @@ use anabranch_domain::{InitialState, ShardCommand, ShardPhase, ShardState};
 use anabranch_store::entry::{Entry, EntryKind, EntryPosition, Envelope, Position};
 
 use super::ShardSnapshot;
-use crate::types::{Host, StoredMembership, Vote, log_id};
+use crate::membership::{Host, StoredMembership};
+use crate::types::{Vote, end_of};
 
 #[derive(Debug)]
 pub struct LogState {
@@ -33,8 +34,6 @@ pub struct LogState {
     pub stored_end: u64,
     /// Size of all entries that were appended since the log was loaded.
     pub appended_bytes: u64,
-    /// The entry up to which the log is about to be trimmed.
-    pub trim_goal: Option<Position>,
     /// The vote on disk.
     pub vote: Option<Vote>,
     /// Whether this replica lacks entries that were committed before it joined: see [`crate::membership::joining`].
@@ -84,7 +83,6 @@ impl LogState {
             committed: None,
             stored_end: 0,
             appended_bytes: 0,
-            trim_goal: None,
             vote: None,
             is_joining: false,
             has_recent_appends: true,
@@ -155,23 +153,22 @@ impl LogState {
 
     pub fn append(&mut self, entry: Entry) {
         let envelope = *entry.envelope();
-        if self
-            .tail
-            .back()
-            .is_some_and(|last| last.key().index + 1 != entry.key().index)
-        {
-            // A gap occurs only on a follower that has installed a snapshot, which replaces the entries before it.
-            self.tail.clear();
-        }
         self.last = Some(envelope.position);
         self.entry_position = entry_position_after(&envelope);
         self.appended_bytes += entry.payload().len() as u64;
         self.tail.push_back(entry);
     }
 
-    /// Drops all entries after `last`. The next entry is placed at `entry_position`.
-    pub fn truncate(&mut self, last: Option<Position>, entry_position: EntryPosition) {
-        let end = last.map_or(0, |last| last.index + 1);
+    /// Puts `entries`, which end right before those in memory, back into memory.
+    pub fn restore_tail(&mut self, entries: Vec<Entry>) {
+        for entry in entries.into_iter().rev() {
+            self.tail.push_front(entry);
+        }
+    }
+
+    /// Drops all entries after `last`, which is the last applied one or a later one.
+    pub fn truncate(&mut self, last: Option<Position>) {
+        let end = end_of(last);
         while self
             .tail
             .back()
@@ -180,7 +177,10 @@ impl LogState {
             self.tail.pop_back();
         }
         self.last = last;
-        self.entry_position = entry_position;
+        self.entry_position = match self.tail.back() {
+            Some(kept) => entry_position_after(kept.envelope()),
+            None => entry_position_of(&self.shard),
+        };
         self.stored_end = self.stored_end.min(end);
     }
 
@@ -189,16 +189,14 @@ impl LogState {
         self.stored_end = self.stored_end.max(index + 1);
     }
 
-    /// Restarts the log after `snapshot`. Later entries stay.
+    /// Replaces the log with `snapshot`.
     pub fn install(&mut self, snapshot: &ShardSnapshot) {
         let installed = Self::of_snapshot(snapshot);
         self.shard = installed.shard;
         self.applied = installed.applied;
         self.membership = installed.membership;
         self.committed = self.committed.max(installed.applied);
-        if self.last < installed.last {
-            self.entry_position = installed.entry_position;
-        }
+        self.truncate(None);
         if let Some(position) = snapshot.position {
             self.purge(position);
         }
@@ -228,8 +226,9 @@ impl LogState {
         {
             self.tail.pop_front();
         }
-        if self.tail.is_empty() {
-            self.tail.shrink_to_fit();
+        // The tail cache counts the entries, not the room that earlier ones needed.
+        if self.tail.len() * 4 <= self.tail.capacity() {
+            self.tail.shrink_to(self.tail.len() * 2);
         }
     }
 
@@ -248,11 +247,6 @@ impl LogState {
         applied
     }
 
-    /// Where the entry after the last applied one is placed.
-    pub fn applied_entry_position(&self) -> EntryPosition {
-        entry_position_of(&self.shard)
-    }
-
     /// Whether the log has entries that are not applied yet.
     pub fn is_behind(&self) -> bool {
         self.applied < self.last
@@ -260,7 +254,11 @@ impl LogState {
 
     /// The voters and learners, as of the last applied entry.
     pub fn hosts(&self) -> impl Iterator<Item = (u64, &Host)> {
-        self.membership.nodes().map(|(node, host)| (*node, host))
+        self.membership
+            .members
+            .hosts()
+            .iter()
+            .map(|(node, host)| (*node, host))
     }
 
     /// The snapshot at `position`, the last trimmed entry. Its values come from `next`, the header of the entry after
@@ -270,13 +268,10 @@ impl LogState {
     /// committed.
     pub fn snapshot_at(&self, position: Position, next: Option<&Envelope>) -> ShardSnapshot {
         let newest = self.snapshot();
-        let known = newest
-            .membership
-            .log_id()
-            .as_ref()
-            .map(crate::types::position);
-        let since = known.min(Some(position)).map(log_id);
-        let membership = StoredMembership::new(since, newest.membership.membership().clone());
+        let membership = StoredMembership {
+            position: newest.membership.position.min(Some(position)),
+            members: newest.membership.members.clone(),
+        };
         let Some(next) = next else {
             return ShardSnapshot {
                 position: Some(position),
@@ -351,7 +346,7 @@ mod tests {
         state.note_stored_through(2);
         state.evict_through(1);
         assert_eq!(state.tail_start(), 2);
-        state.truncate(None, state.entry_position);
+        state.truncate(None);
         assert_eq!(state.stored_end, 0);
     }
 }

@@ -1,44 +1,30 @@
 //! Reports the outcome of a proposal to its proposer, exactly once.
 
-use openraft::OptionalSend;
-use openraft::raft::responder::Responder;
+use crate::Outcome;
 
-use super::Types;
-
-type Respond<T> = Box<dyn FnOnce(Option<T>) + Send>;
-
-/// Calls back once: with the outcome, or with `None` if the group stopped before the outcome was known.
+/// Calls back once: with the outcome, or with `None` when it is dropped. So no proposer waits endlessly.
 ///
-/// The library drops its responders when it stops after a disk error. Dropping this one also calls back, so no
-/// proposer waits endlessly.
+/// The proposer may propose again from the callback, so a responder is never used or dropped under its replica's lock.
 #[must_use = "dropping it reports an unknown outcome"]
-pub struct ProposalResponder<T> {
-    respond: Option<Respond<T>>,
-}
+pub(crate) struct ProposalResponder(Option<Box<dyn FnOnce(Option<Outcome>) + Send>>);
 
-impl<T> ProposalResponder<T> {
-    pub fn new(respond: impl FnOnce(Option<T>) + Send + 'static) -> Self {
-        Self {
-            respond: Some(Box::new(respond)),
-        }
+impl ProposalResponder {
+    pub(crate) fn new(respond: impl FnOnce(Option<Outcome>) + Send + 'static) -> Self {
+        Self(Some(Box::new(respond)))
     }
 
-    fn respond(&mut self, outcome: Option<T>) {
-        if let Some(respond) = self.respond.take() {
+    pub(crate) fn respond(mut self, outcome: Option<Outcome>) {
+        if let Some(respond) = self.0.take() {
             respond(outcome);
         }
     }
 }
 
-impl<T> Drop for ProposalResponder<T> {
+impl Drop for ProposalResponder {
     fn drop(&mut self) {
-        self.respond(None);
-    }
-}
-
-impl<T: OptionalSend + 'static> Responder<Types, T> for ProposalResponder<T> {
-    fn on_complete(mut self, result: T) {
-        self.respond(Some(result));
+        if let Some(respond) = self.0.take() {
+            respond(None);
+        }
     }
 }
 
@@ -46,12 +32,14 @@ impl<T: OptionalSend + 'static> Responder<Types, T> for ProposalResponder<T> {
 mod tests {
     use std::sync::mpsc;
 
+    use anabranch_domain::shard_state::Applied;
+
     use super::*;
 
     #[test]
     fn a_dropped_responder_reports_an_unknown_outcome() {
         let (sender, receiver) = mpsc::channel();
-        drop(ProposalResponder::<u8>::new(move |outcome| {
+        drop(ProposalResponder::new(move |outcome| {
             sender.send(outcome).expect("the receiver lives");
         }));
         assert_eq!(receiver.try_iter().collect::<Vec<_>>(), [None]);
@@ -60,8 +48,10 @@ mod tests {
     #[test]
     fn a_completed_responder_reports_its_outcome_once() {
         let (sender, receiver) = mpsc::channel();
+        let applied = Applied::Done;
         ProposalResponder::new(move |outcome| sender.send(outcome).expect("the receiver lives"))
-            .on_complete(7_u8);
-        assert_eq!(receiver.try_iter().collect::<Vec<_>>(), [Some(7)]);
+            .respond(Some(Outcome { applied }));
+        let reported: Vec<_> = receiver.try_iter().collect();
+        assert_eq!(reported, [Some(Outcome { applied })]);
     }
 }

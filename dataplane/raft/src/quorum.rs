@@ -1,28 +1,22 @@
 //! Asks the voters of a group a question until a majority agrees.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anabranch_domain::{PodName, ReplicaId};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use openraft::alias::StoredMembershipOf;
-use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::timeout;
 
-use crate::Types;
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
+use crate::membership::{Host, Membership, hosts};
 use crate::proto::request::Call;
 use crate::proto::response::Answer;
 use crate::transport::{self, PeerError};
-use crate::types::{Host, hosts};
 
 /// The voters whose majority decides. During a membership change there are two sets, and both must agree.
-pub(crate) struct Quorum {
-    hosts: BTreeMap<u64, Host>,
-    voter_sets: Vec<BTreeSet<u64>>,
-}
+pub(crate) struct Quorum(Membership);
 
 /// How one replica answers.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,45 +31,23 @@ pub(crate) enum Ballot {
 impl Quorum {
     /// The voters as of the last applied entry.
     pub(crate) fn of(state: &LogState) -> Self {
-        Self::of_membership(&state.membership)
+        Self(state.membership.members.clone())
     }
 
     /// The voters of an election: those of the newest membership in the log, committed or not (Ongaro, *Consensus: Bridging
     /// Theory and Practice*, §4.1). The applied one may need a replica that is gone, and only a leader can replace it.
     /// `None` while the group is stopped.
     pub(crate) fn of_election(group: &GroupState) -> Option<Self> {
-        let metrics = group.running().as_ref()?.raft.metrics();
-        let newest = metrics.borrow_watched().membership_config.clone();
-        // The library publishes its first metrics after the start.
-        newest
-            .log_id()
-            .is_some()
-            .then(|| Self::of_membership(&newest))
-    }
-
-    fn of_membership(stored: &StoredMembershipOf<Types>) -> Self {
-        let hosts = stored.nodes().map(|(node, host)| (*node, host.clone()));
-        Self {
-            hosts: hosts.collect(),
-            voter_sets: stored.membership().get_joint_config().clone(),
-        }
+        let newest = group.replica()?.look(|replica| replica.members().0.clone());
+        Some(Self(newest))
     }
 
     pub(crate) fn has_voter(&self, node: u64) -> bool {
-        self.voter_sets.iter().any(|voters| voters.contains(&node))
+        self.0.has_voter(node)
     }
 
-    pub(crate) fn of_initial_members(replicas: &[ReplicaId]) -> Self {
-        Self {
-            hosts: hosts(replicas),
-            voter_sets: vec![replicas.iter().map(|replica| replica.node).collect()],
-        }
-    }
-
-    fn is_reached_by(&self, nodes: &BTreeSet<u64>) -> bool {
-        let is_majority =
-            |voters: &BTreeSet<u64>| voters.intersection(nodes).count() * 2 > voters.len();
-        self.voter_sets.iter().all(is_majority)
+    pub(crate) fn of_initial_members(replicas: &[ReplicaId]) -> Option<Self> {
+        Membership::of_voters(hosts(replicas)).map(Self)
     }
 
     /// Sends `call` to all other replicas at once and returns as soon as a majority of every voter set has granted
@@ -89,7 +61,7 @@ impl Quorum {
     ) -> Result<(), Option<PodName>> {
         let own = group.settings.node;
         let peers = group.settings.peers.as_ref();
-        let others = self.hosts.iter().filter(|(node, _)| **node != own);
+        let others = self.0.hosts().iter().filter(|(node, _)| **node != own);
         let answers = others.map(|(node, Host(pod))| async move {
             let request = transport::request(group.journal.shard(), *node, call.clone());
             let link = peers?.link(pod.as_ref()?);
@@ -99,7 +71,7 @@ impl Quorum {
         let mut answers: FuturesUnordered<_> = answers.collect();
         let mut granted = BTreeSet::from([own]);
         let mut leader = None;
-        while !self.is_reached_by(&granted) {
+        while !self.0.has_majority(|node| granted.contains(&node)) {
             match answers.next().await {
                 Some(Some((node, answer))) => match ballot(answer) {
                     Ballot::Granted => {

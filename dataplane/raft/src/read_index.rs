@@ -19,11 +19,11 @@ use crate::bootstrap::FIRST_TERM;
 use crate::group_state::GroupState;
 use crate::leadership::Leadership;
 use crate::log_state::LogState;
-use crate::proto::request::Call;
+use crate::proto as pb;
 use crate::proto::response::Answer;
 use crate::quorum::{Ballot, Quorum};
+use crate::transport::messages;
 use crate::types::Vote;
-use crate::{proto as pb, transport};
 
 /// How long the voters may take to confirm a leader.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ impl ReadIndex<'_> {
         let Some((vote, quorum)) = self.claim() else {
             return Err(not_leader(Leadership(self.0).other_leader()));
         };
-        let call = Call::ConfirmLeader(transport::confirm_to_proto(&vote));
+        let call = messages::confirm_to_proto(vote);
         let confirmed = quorum.ask(self.0, &call, CONFIRM_TIMEOUT, |answer| match answer {
             Ok(Answer::Confirmed(confirmed)) if confirmed.is_followed => Ballot::Granted,
             Ok(Answer::Confirmed(confirmed)) => Ballot::Refused(confirmed.leader.parse().ok()),
@@ -69,22 +69,21 @@ impl ReadIndex<'_> {
         {
             // The group never ran, so nothing was written yet. Its first initial member will lead.
             let first = initial_members.first().filter(|first| first.node == own)?;
-            let quorum = Quorum::of_initial_members(initial_members);
+            let quorum = Quorum::of_initial_members(initial_members)?;
             return Some((Vote::new_committed(FIRST_TERM, first.node), quorum));
         }
         let (vote, quorum) = self
             .0
             .journal
             .with(|state| (state.vote, Quorum::of(state)))?;
-        let vote = vote.filter(|vote| vote.committed && vote.leader_id.node_id == own)?;
-        let term = vote.leader_id.term;
+        let vote = vote.filter(|vote| vote.elected(own))?;
         let running = self.0.running().clone();
         let leads = match running {
             None => self.0.is_cleanly_stopped(),
             Some(running) => {
-                let takes_proposals = || running.leader.is_some_and(|leader| leader.term == term);
-                running.is_leader_of_term(term)
-                    && (takes_proposals() || Leadership(self.0).has_caught_up(term))
+                let takes_proposals = running.leader == Some(vote.leader);
+                running.leadership() == Some(vote.leader)
+                    && (takes_proposals || Leadership(self.0).has_caught_up(vote.leader))
             }
         };
         leads.then_some((vote, quorum))

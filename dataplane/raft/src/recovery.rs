@@ -25,8 +25,8 @@ pub const PIPELINE_ENTRIES_MAX: u64 = 16;
 /// append with an unknown outcome. Measured like in [`RecentAppends`], which limits the step between two entries in
 /// case a clock jumps. Entries within [`RecentCalls::AGE_MAX`] of the last one are loaded too.
 const RECENT_APPENDS_TIME: Duration = Duration::from_secs(15);
-/// Limits what a start reads, as does the next constant.
-const RECENT_APPENDS_ENTRIES_MAX: usize = 4_096;
+/// Limits what a start reads, as does the next constant: what a shard takes in that time at AWS's limits.
+const RECENT_APPENDS_ENTRIES_MAX: usize = 16_384;
 const RECENT_APPENDS_BYTES_MAX: usize = 16 << 20;
 
 pub(crate) struct RecoveredLog {
@@ -138,7 +138,7 @@ fn last_entry(
     found
 }
 
-fn decode(key: &[u8], value: &bytes::Bytes) -> Result<Entry, LogError> {
+pub(crate) fn decode(key: &[u8], value: &bytes::Bytes) -> Result<Entry, LogError> {
     Ok(Entry::decode(LogKey::decode(key)?, value)?)
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn missing(shard: ShardUid, index: u64) -> StoreError {
 /// The replicas in the stored snapshot. Empty on a disk that has just joined.
 pub(crate) fn hosts(store: &dyn Store, shard: ShardUid) -> Result<Vec<(u64, PodName)>, LogError> {
     let snapshot = StoredValues::read(store, shard)?.snapshot;
-    let nodes = snapshot.iter().flat_map(|it| it.membership.nodes());
+    let nodes = snapshot.iter().flat_map(|it| it.membership.members.hosts());
     let hosts = nodes.filter_map(|(node, host)| Some((*node, host.0.clone()?)));
     Ok(hosts.collect())
 }

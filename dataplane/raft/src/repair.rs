@@ -294,7 +294,7 @@ impl LogRepair {
             .read_blocking(move || read_from_disk(&journal, index))
             .await;
         let entry = read.map_err(text)?;
-        Ok(transport::stored_to_proto(&entry))
+        Ok(transport::messages::stored_to_proto(&entry))
     }
 }
 

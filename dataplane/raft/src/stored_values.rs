@@ -16,8 +16,9 @@ use anabranch_store::LogError;
 use anabranch_store::entry::Position;
 use bytes::{Buf, BufMut};
 
+use crate::membership::StoredMembership;
 use crate::membership::encoding::{decode_membership, encode_membership};
-use crate::types::{Membership, StoredMembership, Vote, log_id, position};
+use crate::types::Vote;
 
 const FORMAT: u8 = 1;
 
@@ -98,9 +99,9 @@ fn get_optional_position(bytes: &mut &[u8]) -> Result<Option<Position>, ()> {
 
 pub(crate) fn encode_vote(shard: ShardUid, vote: &Vote) -> Vec<u8> {
     let mut body = vec![FORMAT];
-    body.put_u64(vote.leader_id.term);
-    body.put_u64(vote.leader_id.node_id);
-    body.put_u8(u8::from(vote.committed));
+    body.put_u64(vote.leader.term);
+    body.put_u64(vote.leader.node);
+    body.put_u8(u8::from(vote.is_committed));
     with_checksum(shard, body)
 }
 
@@ -175,8 +176,8 @@ impl ShardSnapshot {
         body.put_u64(self.last_arrival.as_millis());
         body.put_u8(self.phase.code());
         body.put_u64(self.epoch);
-        put_optional_position(&mut body, self.membership.log_id().as_ref().map(position));
-        let membership = encode_membership(self.membership.membership());
+        put_optional_position(&mut body, self.membership.position);
+        let membership = encode_membership(&self.membership.members);
         body.put_u16(
             u16::try_from(membership.len()).expect("a handful of voters is a few hundred bytes"),
         );
@@ -204,7 +205,7 @@ impl ShardSnapshot {
         let membership_position = get_optional_position(&mut body).ok()?;
         let membership_len = usize::from(body.try_get_u16().ok()?);
         let (membership, children) = body.split_at_checked(membership_len)?;
-        let membership: Membership = decode_membership(membership)?;
+        let members = decode_membership(membership)?;
         let (children, rest) = children.as_chunks::<4>();
         let child = |bytes: &[u8; 4]| ShardId::new(u32::from_be_bytes(*bytes)).ok();
         let children = children
@@ -212,7 +213,10 @@ impl ShardSnapshot {
             .map(child)
             .collect::<Option<Vec<_>>>()
             .filter(|_| rest.is_empty())?;
-        let membership = StoredMembership::new(membership_position.map(log_id), membership);
+        let membership = StoredMembership {
+            position: membership_position,
+            members,
+        };
         Some(Self {
             position,
             next_ordinal,
@@ -239,12 +243,12 @@ mod tests {
 
     use super::*;
     use crate::golden_file::unchanged;
-    use crate::types::Host;
+    use crate::membership::{Host, Membership};
 
     const SHARD: ShardUid = ShardUid::from_bits(7);
 
     fn snapshot() -> ShardSnapshot {
-        let voters = Membership::new_with_defaults(vec![BTreeSet::from([3])], []);
+        let voters = Membership::without_pods(&[&[3]], &[]);
         ShardSnapshot {
             position: Some(Position {
                 term: 1,
@@ -258,14 +262,14 @@ mod tests {
             children: [4, 5]
                 .map(|index| ShardId::new(index).expect("in range"))
                 .to_vec(),
-            membership: StoredMembership::new(
-                Some(log_id(Position {
+            membership: StoredMembership {
+                position: Some(Position {
                     term: 1,
                     leader: 3,
                     index: 0,
-                })),
-                voters,
-            ),
+                }),
+                members: voters,
+            },
         }
     }
 
@@ -323,7 +327,7 @@ mod tests {
         };
         let voters = vec![BTreeSet::from([1, 2]), BTreeSet::from([2, 3])];
         let joint = Membership::new(voters, BTreeMap::from([1, 2, 3, 9].map(host)));
-        let single = Membership::new_with_defaults(vec![BTreeSet::from([1])], []);
+        let single = Membership::without_pods(&[&[1]], &[]);
         for (name, membership) in [
             ("membership-joint", joint.expect("every voter has a host")),
             ("membership-single", single),

@@ -1,107 +1,74 @@
-//! The types with which this crate configures the Raft library.
-
-use std::collections::BTreeMap;
-use std::fmt;
+//! Votes and outcomes.
 
 use anabranch_domain::shard_state::Applied;
-use anabranch_domain::{PodName, ReplicaId};
-use anabranch_store::entry::{Entry, EntryBuilder, Position};
-use openraft::alias::{CommittedLeaderIdOf, LogIdOf};
-use openraft::vote::RaftLeaderIdExt;
-use openraft::{OptionalSend, RaftTypeConfig};
+use anabranch_store::entry::Position;
 
-use super::ProposalResponder;
-
-/// Nodes are identified by the number of their disk. Log entries carry the bytes that the store writes.
+/// A term and the node that leads in it, or campaigns for it. One term can have several leaders: that with the greater
+/// node ID fences the others. So this pair is what Raft calls a term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Types;
-
-impl RaftTypeConfig for Types {
-    type D = Proposal;
-    type R = Outcome;
-    type NodeId = u64;
-    type Node = Host;
-    type Term = u64;
-    type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
-    type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, Host>;
-    type Entry = openraft::Entry<Self::LeaderId, Self::Payload>;
-    type AsyncRuntime = openraft::impls::TokioRuntime;
-    type Responder<T>
-        = ProposalResponder<T>
-    where
-        T: OptionalSend + 'static;
-    type Batch<T>
-        = openraft::impls::InlineBatch<T>
-    where
-        T: OptionalSend + 'static;
-    type ErrorSource = openraft::impls::BoxedErrorSource;
+pub struct LeaderId {
+    pub term: u64,
+    pub node: u64,
 }
 
-/// The pod of a replica. `None` in a process without peers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Host(pub Option<PodName>);
+impl LeaderId {
+    /// The leader that appended the entry at `position`.
+    pub(crate) fn of(position: Position) -> Self {
+        Self {
+            term: position.term,
+            node: position.leader,
+        }
+    }
 
-pub(crate) type LogId = LogIdOf<Types>;
-pub(crate) type LogEntry =
-    openraft::Entry<<Types as RaftTypeConfig>::LeaderId, <Types as RaftTypeConfig>::Payload>;
-pub(crate) type Payload = <Types as RaftTypeConfig>::Payload;
-pub(crate) type Membership = openraft::Membership<u64, Host>;
-/// A membership and the log entry that set it.
-pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
-/// A vote for a candidate, or for an elected leader if it is committed.
-pub(crate) type Vote = <Types as RaftTypeConfig>::Vote;
-
-pub(crate) fn log_id(position: Position) -> LogId {
-    let leader = <Types as RaftTypeConfig>::LeaderId::new_committed(position.term, position.leader);
-    LogId::new(leader, position.index)
-}
-
-pub(crate) fn position(log_id: &LogId) -> Position {
-    Position {
-        term: log_id.leader_id.term,
-        leader: log_id.leader_id.node_id,
-        index: log_id.index,
+    /// The position of its entry `index`.
+    pub(crate) fn at(self, index: u64) -> Position {
+        Position {
+            term: self.term,
+            leader: self.node,
+            index,
+        }
     }
 }
 
-/// The leadership of `node` in `term`.
-pub(crate) fn committed_leader_id(term: u64, node: u64) -> CommittedLeaderIdOf<Types> {
-    let first = Position {
-        term,
-        leader: node,
-        index: 0,
-    };
-    log_id(first).leader_id
+/// A vote for a candidate, or for an elected leader if it is committed. The vote of a replica never decreases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Vote {
+    pub leader: LeaderId,
+    pub is_committed: bool,
 }
 
-/// Replicas as the nodes of a Raft membership.
-pub(crate) fn hosts(replicas: &[ReplicaId]) -> BTreeMap<u64, Host> {
-    let host = |replica: &ReplicaId| (replica.node, Host(Some(replica.pod.clone())));
-    replicas.iter().map(host).collect()
-}
-
-/// The application data of a log entry.
-#[derive(Debug)]
-pub enum Proposal {
-    /// Proposed by this leader. It has no position in the log yet.
-    New(EntryBuilder),
-    /// Read from the log, or received from the leader.
-    Read(Entry),
-}
-
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let envelope = match self {
-            Self::New(builder) => builder.envelope(),
-            Self::Read(entry) => entry.envelope(),
-        };
-        write!(
-            f,
-            "{:?} of {} at ordinal {}",
-            envelope.kind, envelope.record_count, envelope.first_ordinal
-        )
+impl Vote {
+    pub(crate) fn new(term: u64, node: u64) -> Self {
+        Self::for_candidate(LeaderId { term, node })
     }
+
+    pub(crate) fn new_committed(term: u64, node: u64) -> Self {
+        Self::for_leader(LeaderId { term, node })
+    }
+
+    pub(crate) fn for_candidate(leader: LeaderId) -> Self {
+        Self {
+            leader,
+            is_committed: false,
+        }
+    }
+
+    pub(crate) fn for_leader(leader: LeaderId) -> Self {
+        Self {
+            leader,
+            is_committed: true,
+        }
+    }
+
+    /// Whether it names `node` as the elected leader.
+    pub(crate) fn elected(self, node: u64) -> bool {
+        self.is_committed && self.leader.node == node
+    }
+}
+
+/// The number of entries from the start of the log through `last`.
+pub(crate) fn end_of(last: Option<Position>) -> u64 {
+    last.map_or(0, |last| last.index + 1)
 }
 
 /// The result of a committed entry.

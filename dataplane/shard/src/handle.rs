@@ -101,8 +101,7 @@ impl ShardHandle {
             first_ordinal,
             permit,
             reply,
-        }))
-        .await;
+        }));
         result
             .await
             .unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))
@@ -375,37 +374,24 @@ impl ShardHandle {
         self.drain_inbox();
     }
 
-    /// Posts an event, and processes the inbox after other ready tasks posted theirs, so that concurrent appends share
-    /// one log entry.
-    ///
-    /// The first poster yields to the other ready tasks, and repeats this while new events arrive. On an idle machine,
-    /// one yield only polls the sockets. On a busy machine, larger batches form. A single producer does not wait.
-    async fn post_batched(self: &Arc<Self>, event: Event) {
-        let mut waiting = {
+    /// Posts an append. If the shard's last entry had several, it waits for others in the [`BatchWindow`](crate::batch_window).
+    /// A single producer does not wait.
+    fn post_batched(self: &Arc<Self>, event: Event) {
+        let waiting = {
             let mut inbox = self.inbox();
             inbox.push_back(event);
             inbox.len()
         };
         if waiting > 1 {
-            return;
+            self.shared.batch_window.note_joined();
+        } else if self.is_batching.load(Ordering::Relaxed) {
+            self.shared.batch_window.add(self);
+        } else {
+            self.drain_inbox();
         }
-        let drain = DrainOnDrop(self);
-        if !self.is_batching.load(Ordering::Relaxed) {
-            return;
-        }
-        for _ in 0..BATCHING_YIELDS_MAX {
-            tokio::task::yield_now().await;
-            let now = self.inbox().len();
-            // No new events, or another task processed the inbox.
-            if now <= waiting {
-                break;
-            }
-            waiting = now;
-        }
-        drop(drain);
     }
 
-    fn drain_inbox(self: &Arc<Self>) {
+    pub(crate) fn drain_inbox(self: &Arc<Self>) {
         // The task that holds the actor checks the inbox again after it releases the lock, so no event is left behind.
         while !self.inbox().is_empty() {
             let mut actor = match self.actor.try_lock() {
@@ -419,12 +405,14 @@ impl ShardHandle {
 
     fn process_events(self: &Arc<Self>, actor: &mut Actor) {
         loop {
-            let events = std::mem::take(&mut *self.inbox());
-            if events.is_empty() {
+            // One by one, so that the inbox keeps its memory.
+            let next_event = || self.inbox().pop_front();
+            let mut events = std::iter::from_fn(next_event).peekable();
+            if events.peek().is_none() {
                 return;
             }
             let now = self.shared.clock.now();
-            for event in events {
+            for event in events.take(EVENTS_PER_DECISION_MAX) {
                 actor.handle(event, now);
             }
             let recent = |token| {
@@ -488,18 +476,8 @@ impl ShardHandle {
     }
 }
 
-/// How often the first of several concurrent appends yields. More events arrive only while the processors are busy, and
-/// each round is long then.
-const BATCHING_YIELDS_MAX: usize = 8;
-
-/// Processes the inbox on drop, so that a cancelled caller leaves no event behind.
-struct DrainOnDrop<'a>(&'a Arc<ShardHandle>);
-
-impl Drop for DrainOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.drain_inbox();
-    }
-}
+/// Events that the actor takes before it acts. Other threads may keep adding more.
+const EVENTS_PER_DECISION_MAX: usize = 4_096;
 
 impl fmt::Debug for ShardHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

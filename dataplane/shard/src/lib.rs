@@ -11,6 +11,7 @@
 mod actor;
 mod admission;
 mod backoff;
+mod batch_window;
 mod batcher;
 mod call_lookups;
 mod catalog_copy;

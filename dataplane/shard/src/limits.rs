@@ -23,12 +23,9 @@ pub struct ShardLimits {
     pub pipeline_entries_max: usize,
     /// Recent log entries in memory, in bytes over all shards, for readers at the end of the log.
     pub tail_cache_bytes_max: usize,
-    /// A Raft group without proposals for this long is stopped to free its tasks and memory. A restart needs no disk
-    /// access and takes less time than one write.
+    /// A Raft group without proposals for this long is stopped to free its memory, a few kilobytes. A restart takes
+    /// less time than one write.
     pub idle_after: Duration,
-    /// With more running groups than this, idle groups stop without waiting for `idle_after`. Each group takes about
-    /// 150 KiB.
-    pub running_groups_max: usize,
     /// Bytes per second that all shards together send to lagging replicas. `None` means unlimited. The default is about
     /// a quarter of the throughput of a modest network disk (AWS gp3: 125 MB/s), so that clients keep most of it. At
     /// this rate, a terabyte takes nine hours.
@@ -48,7 +45,6 @@ impl Default for ShardLimits {
             pipeline_entries_max: 4,
             tail_cache_bytes_max: 32 << 20,
             idle_after: Duration::from_secs(10),
-            running_groups_max: 256,
             catch_up_bytes_per_sec: Some(32 << 20),
             restart_backoff_max: Duration::from_secs(2),
         }

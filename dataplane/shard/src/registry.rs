@@ -19,6 +19,7 @@ use anabranch_store::{LogError, Store};
 
 use super::{ShardHandle, ShardLimits};
 use crate::admission::Budget;
+use crate::batch_window::BatchWindow;
 use crate::faults::Faults;
 
 /// State that all shards of a process share.
@@ -30,6 +31,7 @@ pub struct Shared {
     pub faults: Arc<Faults>,
     /// The retention period of each shard that expires by age.
     pub retentions: RwLock<HashMap<ShardUid, Duration>>,
+    pub(crate) batch_window: Arc<BatchWindow>,
     keys: RwLock<Arc<KeyRing>>,
     running_groups: Mutex<RunningGroups>,
 }
@@ -40,12 +42,7 @@ struct RunningGroups {
     shards: HashMap<ShardUid, Weak<ShardHandle>>,
     /// Whether [`watch_idle`] runs.
     is_idle_watch_running: bool,
-    /// Whether [`stop_idle_when_crowded`] runs.
-    is_crowded_stop_scheduled: bool,
 }
-
-/// Idle time after which a group is stopped while too many run.
-const CROWDED_IDLE_AFTER: Duration = Duration::from_millis(200);
 
 impl Shared {
     /// The keys that decrypt records.
@@ -64,10 +61,6 @@ impl Shared {
             .insert(shard.uid(), Arc::downgrade(shard));
         if !std::mem::replace(&mut running_groups.is_idle_watch_running, true) {
             in_background(watch_idle(self.clone()));
-        }
-        let is_crowded = running_groups.shards.len() > self.limits.running_groups_max;
-        if is_crowded && !std::mem::replace(&mut running_groups.is_crowded_stop_scheduled, true) {
-            in_background(stop_idle_when_crowded(self.clone()));
         }
     }
 
@@ -111,13 +104,6 @@ async fn watch_idle(shared: Arc<Shared>) {
             return;
         }
     }
-}
-
-/// Stops groups after a shorter idle time, because too many run.
-async fn stop_idle_when_crowded(shared: Arc<Shared>) {
-    tokio::time::sleep(CROWDED_IDLE_AFTER).await;
-    shared.stop_idle_groups(CROWDED_IDLE_AFTER);
-    shared.lock_running().is_crowded_stop_scheduled = false;
 }
 
 /// All shards of this process, created at their first use. 10,000 shards take a few megabytes and no disk read.
@@ -190,6 +176,7 @@ impl ShardRegistry {
             retentions: RwLock::default(),
             keys: RwLock::new(Arc::new(keys)),
             running_groups: Mutex::default(),
+            batch_window: Arc::default(),
         };
         Self {
             cache: Arc::new(TailCache::new(limits.tail_cache_bytes_max)),

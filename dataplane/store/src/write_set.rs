@@ -101,6 +101,13 @@ impl WriteSet {
         self
     }
 
+    /// Moves the operations of `other` to the end of this set. `other` keeps its memory, for the next ones.
+    pub fn append(&mut self, other: &mut Self) {
+        self.operations.append(&mut other.operations);
+        self.bytes += std::mem::take(&mut other.bytes);
+        self.grows |= std::mem::take(&mut other.grows);
+    }
+
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }

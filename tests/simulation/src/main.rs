@@ -45,7 +45,7 @@ struct Arguments {
     /// Also inject faults that may lose records
     #[arg(long)]
     all_faults: bool,
-    /// Also print logs of the simulated processes, with a filter such as `info` or `openraft=debug,anabranch=info`
+    /// Also print logs of the simulated processes, with a filter such as `info` or `anabranch_raft=debug,anabranch=info`
     #[arg(long)]
     log: Option<String>,
 }

@@ -6,24 +6,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_domain::PodName;
+use anabranch_store::LogError;
+use anabranch_store::entry::{Entry, EntryKind};
 use bytes::{Buf, BufMut};
 
-use crate::types::{Host, Membership};
+use super::{Host, Membership};
+
+/// `None` if `entry` is of another kind.
+pub(crate) fn membership_in(entry: &Entry) -> Option<Result<Membership, LogError>> {
+    let damaged = || LogError::DamagedValue("invalid membership entry".to_owned());
+    (entry.envelope().kind == EntryKind::Membership)
+        .then(|| decode_membership(entry.payload()).ok_or_else(damaged))
+}
 
 pub(crate) fn encode_membership(membership: &Membership) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let configs = membership.get_joint_config();
+    let configs = membership.voter_sets();
     bytes.put_u8(u8::try_from(configs.len()).expect("a joint membership has two halves"));
     for voters in configs {
         put_nodes(&mut bytes, voters.iter().copied());
     }
-    put_nodes(&mut bytes, membership.learner_ids());
+    put_nodes(&mut bytes, membership.learners());
     put_hosts(&mut bytes, membership);
     bytes
 }
 
 fn put_hosts(bytes: &mut Vec<u8>, membership: &Membership) {
-    let hosts = membership.nodes();
+    let hosts = membership.hosts().iter();
     let hosts: Vec<_> = hosts
         .filter_map(|(node, host)| host.0.as_ref().map(|pod| (*node, pod.as_str())))
         .collect();
@@ -61,15 +70,12 @@ pub(crate) fn decode_membership(mut bytes: &[u8]) -> Option<Membership> {
         .collect::<Option<Vec<_>>>()?;
     let learners = get_nodes(&mut bytes)?;
     let hosts = get_hosts(&mut bytes).filter(|_| bytes.is_empty())?;
-    if hosts.is_empty() {
-        return Some(Membership::new_with_defaults(voters, learners));
-    }
     let all = voters.iter().flatten().chain(&learners);
     let mut nodes: BTreeMap<u64, Host> = all.map(|node| (*node, Host::default())).collect();
     for (node, host) in hosts {
         *nodes.get_mut(&node)? = host;
     }
-    Membership::new(voters, nodes).ok()
+    Membership::new(voters, nodes)
 }
 
 fn put_nodes(bytes: &mut Vec<u8>, nodes: impl Iterator<Item = u64>) {
@@ -91,8 +97,7 @@ mod tests {
 
     #[test]
     fn a_joint_membership_with_learners_survives_encoding() {
-        let voters = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([2, 3, 4])];
-        let membership = Membership::new_with_defaults(voters, BTreeSet::from([9]));
+        let membership = Membership::without_pods(&[&[1, 2, 3], &[2, 3, 4]], &[9]);
         assert_eq!(
             decode_membership(&encode_membership(&membership)),
             Some(membership)
@@ -115,10 +120,7 @@ mod tests {
 
     #[test]
     fn truncated_and_extended_bytes_are_invalid() {
-        let bytes = encode_membership(&Membership::new_with_defaults(
-            vec![BTreeSet::from([1])],
-            [],
-        ));
+        let bytes = encode_membership(&Membership::without_pods(&[&[1]], &[]));
         for len in 0..bytes.len() {
             assert_eq!(decode_membership(&bytes[..len]), None);
         }

@@ -3,20 +3,19 @@
 //!
 //! **Invariant:** the new membership and the end of the shard are one write. So no record gets the ordinal of a lost one.
 
-use std::collections::BTreeSet;
-
 use anabranch_domain::{ReplicaId, ShardPhase};
 use anabranch_store::entry::{Activate, Close, EntryBuilder, Position};
 use anabranch_store::keys::{LogKey, RaftItem};
 use anabranch_store::{Family, LogError, WriteSet, commit};
 
 use super::encoding::encode_membership;
+use super::{Membership, StoredMembership, hosts, invalid_replicas};
 use crate::ShardSnapshot;
 use crate::bootstrap::bootstrap;
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
 use crate::stored_values::{encode_position, encode_vote};
-use crate::types::{Membership, StoredMembership, Vote, hosts, log_id};
+use crate::types::Vote;
 
 /// Commits the whole log of `group`, then a membership of `own`, then `close`. The group has never been started.
 pub(crate) async fn force_leader(
@@ -31,7 +30,7 @@ pub(crate) async fn force_leader(
         bootstrap(group).await?;
     }
     let end = journal.with(|state| {
-        let voted = state.vote.map_or(0, |vote| vote.leader_id.term);
+        let voted = state.vote.map_or(0, |vote| vote.leader.term);
         let first = Position {
             term: voted.max(state.last.map_or(0, |last| last.term)) + 1,
             leader: own.node,
@@ -40,9 +39,8 @@ pub(crate) async fn force_leader(
         (first, state.entry_position, state.shard.children.clone())
     });
     let (first, mut at, mut children) = end.ok_or(LogError::Reloading)?;
-    let voters = vec![BTreeSet::from([own.node])];
-    let membership = Membership::new(voters, hosts(std::slice::from_ref(own)));
-    let membership = membership.map_err(|error| LogError::InvalidReplicas(error.to_string()))?;
+    let membership = Membership::of_voters(hosts(std::slice::from_ref(own)));
+    let membership = membership.ok_or_else(invalid_replicas)?;
     let mut entries = vec![EntryBuilder::membership(
         at,
         &encode_membership(&membership),
@@ -78,7 +76,10 @@ pub(crate) async fn force_leader(
         phase: at.phase,
         epoch: at.epoch,
         children,
-        membership: StoredMembership::new(Some(log_id(first)), membership),
+        membership: StoredMembership {
+            position: Some(first),
+            members: membership,
+        },
     };
     let vote = Vote::new_committed(first.term, own.node);
     for (item, bytes) in [

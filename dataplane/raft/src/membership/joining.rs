@@ -1,6 +1,6 @@
 //! A replica that joins an existing group.
 //!
-//! Its log is filled from the front, and the library adopts each voter set that it finds there. One of these may
+//! Its log is filled from the front, and it adopts each voter set that it finds there. One of these may
 //! contain this replica itself: a disk that had the shard before, was removed and comes back has the same node id. A
 //! half-filled log may even name this replica as the only voter. It would then elect itself, and entries that the
 //! others acknowledged since would be lost. It must not vote either, because it no longer knows its earlier votes.
@@ -20,13 +20,12 @@ use anabranch_store::{Family, LogError, WriteSet, commit};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::group_state::GroupState;
-use crate::proto::request::Call;
 use crate::proto::response::Answer;
-use crate::transport;
-use crate::types::{LogId, Vote};
+use crate::transport::{self, messages};
+use crate::types::{LeaderId, Vote};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the library may take to apply entries that are committed and on disk.
+/// How long the loop may take to apply entries that are committed and on disk.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Marks this replica as joining. Called before anything of the group is on disk.
@@ -39,19 +38,19 @@ pub(crate) async fn begin(group: &GroupState) -> Result<(), LogError> {
     Ok(())
 }
 
-/// Ends the joining if this replica has everything up to `committed`, the commit index of the leader of `term`.
+/// Ends the joining if this replica has everything up to `committed`, the commit index of `leader`.
 /// Called after each message with entries.
 pub(crate) async fn finish_if_caught_up(
     group: &GroupState,
-    term: u64,
-    committed: Option<LogId>,
-) -> Result<(), String> {
+    leader: LeaderId,
+    committed: Option<Position>,
+) -> Result<(), LogError> {
     let journal = &group.journal;
     // A leader that has not committed an entry of its own term may not know the newest commit index.
-    let Some(committed) = committed.filter(|at| at.committed_leader_id().term == term) else {
+    let Some(committed) = committed.filter(|at| LeaderId::of(*at) == leader) else {
         return Ok(());
     };
-    let is_reached = |at: Option<Position>| at.is_some_and(|at| at.index >= committed.index());
+    let is_reached = |at: Option<Position>| at.is_some_and(|at| at.index >= committed.index);
     let has_all = journal.with(|state| state.is_joining && is_reached(state.last));
     if has_all != Some(true) {
         return Ok(());
@@ -64,15 +63,16 @@ pub(crate) async fn finish_if_caught_up(
         }
         if timeout_at(deadline, advanced).await.is_err() {
             // The leader then sends the message again.
-            return Err(format!("not applied within {APPLY_TIMEOUT:?}"));
+            return Err(LogError::Raft(format!(
+                "not applied within {APPLY_TIMEOUT:?}"
+            )));
         }
     }
     let mut set = WriteSet::new();
     set.delete(Family::Raft, journal.key(RaftItem::Joining));
-    let written = commit(&**journal.store(), set).await;
-    written.map_err(|error| error.to_string())?;
+    commit(&**journal.store(), set).await?;
     journal.with_mut(|state| state.is_joining = false);
-    tracing::info!(shard = %journal.shard(), index = committed.index(), "replica joined");
+    tracing::info!(shard = %journal.shard(), index = committed.index, "replica joined");
     Ok(())
 }
 
@@ -84,7 +84,7 @@ pub(crate) async fn has_joined(group: &GroupState, replica: &ReplicaId) -> bool 
     };
     // Term 0 can win no election: only `is_joining` in the answer matters.
     let vote = Vote::new(0, replica.node);
-    let call = Call::RequestVote(transport::pre_vote_to_proto(&vote, None));
+    let call = messages::pre_vote_to_proto(vote, None);
     let request = transport::request(group.journal.shard(), replica.node, call);
     let answer = timeout(ANSWER_TIMEOUT, peers.link(&replica.pod).call(request)).await;
     matches!(answer, Ok(Ok(Answer::Voted(voted))) if !voted.is_joining)
@@ -96,7 +96,6 @@ mod tests {
 
     use anabranch_domain::{Bootstrap, InitialState, ShardUid, Timestamp};
     use anabranch_store::MemoryStore;
-    use openraft::raft::VoteRequest;
 
     use super::*;
     use crate::{Group, GroupSettings, Journal, TailCache};
@@ -114,14 +113,18 @@ mod tests {
             GroupSettings::one_voter(7),
             Bootstrap::JoinExisting,
         );
-        let candidate = |node| VoteRequest::new(Vote::new(5, node), None);
+        let candidate = |node| messages::RequestVote {
+            vote: Vote::new(5, node),
+            last: None,
+            is_transfer: false,
+        };
         let gets_vote = async |node| {
             let answer = group.receiver().vote(candidate(node)).await;
-            answer.expect("the group runs").vote_granted
+            answer.expect("the group runs").is_granted
         };
         let answer = group
             .receiver()
-            .pre_vote(&candidate(8))
+            .pre_vote(candidate(8))
             .await
             .expect("the group runs");
         assert_eq!(answer, (false, None));
@@ -129,7 +132,7 @@ mod tests {
         group.journal().with_mut(|state| state.is_joining = false);
         let answer = group
             .receiver()
-            .pre_vote(&candidate(9))
+            .pre_vote(candidate(9))
             .await
             .expect("the group runs");
         assert_eq!(answer, (true, None));

@@ -2,28 +2,29 @@
 //! Only then is an old replica removed. The leader is never removed: it transfers its leadership first.
 //!
 //! Each call does the next step and returns whether the change is complete. So the caller may disappear at any time,
-//! and another one may continue. **Invariant:** the library goes from one voter set to the next through joint
+//! and another one may continue. **Invariant:** a group goes from one voter set to the next through joint
 //! consensus, so any two majorities overlap at every moment.
 
 pub(crate) mod encoding;
 pub(crate) mod forced;
 pub(crate) mod joining;
+mod members;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anabranch_domain::ReplicaId;
 use anabranch_store::LogError;
-use openraft::ChangeMembers;
-use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::timeout;
+use tokio::time::Instant;
 
+pub(crate) use self::members::{Host, Membership, StoredMembership, hosts};
 use crate::group_state::GroupState;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::lifecycle::Lifecycle;
-use crate::types::hosts;
+use crate::replica::{ChangeRefused, Replica};
+use crate::running::Running;
 
-/// How long one step may take: a majority commits two entries.
+/// How long a majority may take to commit a membership.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The membership changes of one group. See the [module](self).
@@ -41,17 +42,11 @@ impl MembershipChange<'_> {
         let Some(running) = self.0.running().clone() else {
             return Err(LogError::Reloading);
         };
-        let raft = &running.raft;
-        let (voters, members, is_joint, is_committed) = {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let membership = metrics.membership_config.membership();
-            let voters: BTreeSet<u64> = membership.voter_ids().collect();
-            let members: BTreeSet<u64> = membership.nodes().map(|(node, _)| *node).collect();
-            let is_joint = membership.get_joint_config().len() > 1;
-            let is_committed = metrics.committed_membership_config == metrics.membership_config;
-            (voters, members, is_joint, is_committed)
-        };
+        let (voters, members, is_joint, is_committed) = running.replica.look(|replica| {
+            let (members, is_committed) = replica.members();
+            let nodes: BTreeSet<u64> = members.hosts().keys().copied().collect();
+            (members.voters(), nodes, members.is_joint(), is_committed)
+        });
         let desired_hosts = hosts(desired);
         let ids: BTreeSet<u64> = desired_hosts.keys().copied().collect();
         if voters == ids && members == ids && !is_joint {
@@ -60,7 +55,7 @@ impl MembershipChange<'_> {
         }
         let missing = |(node, _): &(u64, _)| !members.contains(node);
         if let Some((node, host)) = desired_hosts.into_iter().find(missing) {
-            in_time(raft.add_learner(node, host, false)).await?;
+            commit(&running, |members| members.with_learner(node, host)).await?;
             return Ok(false);
         }
         let learners = ids.difference(&voters).copied().collect();
@@ -76,25 +71,46 @@ impl MembershipChange<'_> {
         if !ids.contains(&own) && ids.is_subset(&voters) && !is_joint {
             // The others would follow a removed leader until its log is deleted, and then have no leader. So another
             // replica leads first, and removes this one.
-            let matched = raft.metrics().borrow_watched().replication.clone();
-            let matched = matched.unwrap_or_default();
-            let target = ids.iter().max_by_key(|node| matched.get(node).copied());
+            let matched = |node: &&u64| running.replica.look(|replica| replica.matched(**node));
+            let target = ids.iter().max_by_key(matched);
             let target = target.copied().unwrap_or(own);
             LeadershipTransfer(self.0).to(target).await?;
             return Ok(false);
         }
         let next = ids.into_iter().chain([own]).collect();
-        in_time(raft.change_membership(ChangeMembers::ReplaceAllVoters(next), false)).await?;
+        commit(&running, |members| members.towards(&next)).await?;
+        if running.replica.look(|it| it.members().0.is_joint()) {
+            commit(&running, |members| members.towards(&next)).await?;
+        }
         Ok(false)
     }
 }
 
-async fn in_time<T, E: std::fmt::Display>(
-    step: impl Future<Output = Result<T, E>>,
+/// Proposes the membership that `change` makes of the newest one, and waits until it is applied.
+async fn commit(
+    running: &Running,
+    change: impl FnOnce(&Membership) -> Option<Membership>,
 ) -> Result<(), LogError> {
-    match timeout(STEP_TIMEOUT, step).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(error)) => Err(LogError::Raft(error.to_string())),
-        Err(_) => Err(LogError::NoMajority(STEP_TIMEOUT)),
+    let not_leader = || LogError::NotLeader { leader: None };
+    let (replica, leader) = (&running.replica, running.leader.ok_or_else(not_leader)?);
+    match replica.try_change(|replica| replica.propose_members(leader, change))? {
+        Ok(()) => {}
+        Err(ChangeRefused::NotLeading) => return Err(not_leader()),
+        Err(ChangeRefused::Invalid) => return Err(invalid_replicas()),
+        Err(refused @ ChangeRefused::InProgress) => {
+            return Err(LogError::Raft(refused.to_string()));
+        }
     }
+    let result = |replica: &Replica| match replica.leadership() {
+        now if now == Some(leader) => replica.members().1.then_some(Ok(())),
+        _ => Some(Err(not_leader())),
+    };
+    let result = replica
+        .wait_for(Instant::now() + STEP_TIMEOUT, result)
+        .await;
+    result.unwrap_or(Err(LogError::NoMajority(STEP_TIMEOUT)))
+}
+
+pub(crate) fn invalid_replicas() -> LogError {
+    LogError::InvalidReplicas("a shard needs a voter, and no disk has the number 0".to_owned())
 }

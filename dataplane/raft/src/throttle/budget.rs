@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::throttle::{Bucket, RetryAfter};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use crate::Journal;
@@ -27,12 +28,16 @@ use crate::throttle::follower::{FollowerLag, LogProgress};
 /// How often a waiting follower checks whether it has become exempt.
 const EXEMPTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Messages with old entries that are being read or sent, over all shards. Bounds their memory to about 16 MiB.
+const MESSAGES_MAX: usize = 8;
+
 /// The rate limit for old entries, shared by all shards of a process.
 pub struct FollowerThrottle {
     /// `None`: unlimited.
     bucket: Option<Mutex<Bucket>>,
     /// Orders the waiting followers: first come, first served.
     queue: tokio::sync::Mutex<()>,
+    messages: Arc<Semaphore>,
     started_at: Instant,
     sent_bytes: AtomicU64,
 }
@@ -44,6 +49,7 @@ impl FollowerThrottle {
         Self {
             bucket,
             queue: tokio::sync::Mutex::default(),
+            messages: Arc::new(Semaphore::new(MESSAGES_MAX)),
             started_at: Instant::now(),
             sent_bytes: AtomicU64::new(0),
         }
@@ -52,6 +58,12 @@ impl FollowerThrottle {
     /// The size of the old entries sent since the last call.
     pub fn take_sent_bytes(&self) -> u64 {
         self.sent_bytes.swap(0, Ordering::Relaxed)
+    }
+
+    /// Waits for the memory of one message.
+    pub(crate) async fn reserve_message(&self) -> OwnedSemaphorePermit {
+        let permit = self.messages.clone().acquire_owned().await;
+        permit.expect("the semaphore is never closed")
     }
 
     /// Monotonic: a wall clock that is set forward would fill the bucket.
@@ -148,11 +160,6 @@ impl FollowerReads {
             .fetch_add(bytes, Ordering::Relaxed);
         self.follower_throttle.charge(self.lag.charged_bytes(bytes));
     }
-
-    /// Called when the follower is sent entries from memory: it no longer lags.
-    pub(crate) fn reset(&mut self) {
-        self.lag = FollowerLag::default();
-    }
 }
 
 fn log_progress(journal: &Journal) -> Option<LogProgress> {
@@ -167,7 +174,7 @@ fn log_progress(journal: &Journal) -> Option<LogProgress> {
 /// Whether this leader has committed an entry of its own term. Before that it does not know which followers lag, and
 /// puts wait for the majority.
 fn has_quorum(state: &LogState) -> bool {
-    let term = state.vote.map(|vote| vote.leader_id.term);
+    let term = state.vote.map(|vote| vote.leader.term);
     state.applied.map(|applied| applied.term) == term
 }
 

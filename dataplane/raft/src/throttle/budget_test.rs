@@ -4,10 +4,9 @@ use anabranch_domain::{InitialState, Record, ShardUid};
 use anabranch_store::entry::{BatchBuilder, Position};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, MemoryStore, Store, WriteSet, commit};
-use openraft::RaftLogReader as _;
 
 use crate::TailCache;
-use crate::log_store::{LogStore, MESSAGE_TARGET_BYTES};
+use crate::catch_up::{CatchUp, MESSAGE_TARGET_BYTES};
 use crate::repair::LogRepair;
 use crate::throttle::budget::*;
 use crate::types::Vote;
@@ -44,9 +43,25 @@ impl Pod {
     }
 
     /// Reads entries for one follower.
-    fn reader(&self, journal: &Arc<Journal>) -> LogStore {
-        let log_repair = LogRepair::new(journal.clone(), None, Arc::default());
-        LogStore::new(journal.clone(), log_repair, self.follower_throttle.clone())
+    fn reader(&self, journal: &Arc<Journal>) -> Reader {
+        let catch_up = CatchUp {
+            journal: journal.clone(),
+            repair: LogRepair::new(journal.clone(), None, Arc::default()),
+            throttle: self.follower_throttle.clone(),
+        };
+        Reader(catch_up, None)
+    }
+}
+
+struct Reader(CatchUp, Option<FollowerReads>);
+
+impl Reader {
+    /// The number of entries that one message takes from disk.
+    async fn read(&mut self, index: u64) -> u64 {
+        let read = self.0.read(index, self.1.take()).await;
+        let (entries, reads, _) = read.expect("the entries are intact");
+        self.1 = Some(reads);
+        entries.len() as u64
     }
 }
 
@@ -68,7 +83,9 @@ async fn write(journal: &Arc<Journal>) {
     };
     batch.push(&record).expect("the record fits");
     let entry_position = journal.entry_position().expect("the log is loaded");
-    let bytes = journal.place(batch.finish(journal.shard(), entry_position), position);
+    let builder = batch.finish(journal.shard(), entry_position);
+    let (entry, bytes) = builder.place_as_entry(journal.shard(), position);
+    journal.append(entry, bytes.len());
     let mut set = WriteSet::new();
     set.put_critical(
         Family::Log,
@@ -87,12 +104,11 @@ fn commit_all(journal: &Journal) {
 }
 
 /// Sends all entries to a new follower until `until`. Returns the number of bytes.
-async fn catch_up(mut reader: LogStore, entries: u64, until: Instant) -> u64 {
+async fn catch_up(mut reader: Reader, entries: u64, until: Instant) -> u64 {
     let (mut next, mut bytes) = (0, 0);
     while next < entries {
-        let sent = tokio::time::timeout_at(until, reader.limited_get_log_entries(next, entries));
+        let sent = tokio::time::timeout_at(until, reader.read(next));
         let Ok(sent) = sent.await else { break };
-        let sent = sent.expect("the entries are intact").len() as u64;
         next += sent;
         bytes += sent * ENTRY_BYTES as u64;
     }
@@ -143,8 +159,7 @@ async fn a_follower_that_keeps_up_is_not_throttled() {
         if next % 2 == 0 {
             journal.with_mut(|state| state.applied = state.last);
         }
-        let sent = reader.limited_get_log_entries(next, next + 1).await;
-        assert_eq!(sent.expect("the entries are intact").len(), 1);
+        assert_eq!(reader.read(next).await, 0);
         write(&journal).await;
     }
     assert_eq!(begun.elapsed(), Duration::ZERO);
@@ -215,8 +230,7 @@ async fn a_follower_catches_up_with_producers_that_exceed_the_limit() {
             if next == end {
                 return;
             }
-            let sent = reader.limited_get_log_entries(next, end).await;
-            next += sent.expect("the entries are intact").len() as u64;
+            next += reader.read(next).await;
         }
     };
     tokio::select! {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::log_store::MESSAGE_TARGET_BYTES;
+use crate::catch_up::MESSAGE_TARGET_BYTES;
 
 /// An entry that is uncommitted for this long may be waiting for a lagging follower.
 const COMMIT_STALL_TIMEOUT: Duration = Duration::from_millis(300);

@@ -25,9 +25,10 @@ pub struct PeerError {
 }
 
 /// Sends requests to one pod.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Link {
     pod: PodName,
+    peers: Weak<Peers>,
     calls: RpcClient<pb::Request, pb::Response>,
 }
 
@@ -36,9 +37,15 @@ impl Link {
     pub fn new(pod: PodName, peers: Weak<Peers>) -> Self {
         let calls = RpcClient::new(ToPod {
             pod: pod.clone(),
-            peers,
+            peers: peers.clone(),
         });
-        Self { pod, calls }
+        Self { pod, peers, calls }
+    }
+
+    /// Whether the pod has responded recently, to a ping at least.
+    pub fn is_answering(&self) -> bool {
+        let peers = self.peers.upgrade();
+        peers.is_some_and(|peers| peers.is_answering(&self.pod))
     }
 
     /// Sends a request and waits for its answer. Requests arrive in the order in which the returned futures are first

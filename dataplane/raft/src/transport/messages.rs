@@ -1,21 +1,16 @@
-//! Converts the requests and responses of the Raft library to protobuf messages, and back. Pure.
+//! The requests and answers between replicas, and their protobuf messages. Pure.
 
 use anabranch_domain::ShardUid;
-use anabranch_store::entry::{Entry, HEADER_LEN, Position};
+use anabranch_store::entry::{Entry, EntryKind, HEADER_LEN, Position};
 use anabranch_store::keys::LogKey;
-use openraft::EntryPayload;
-use openraft::alias::{SnapshotMetaOf, SnapshotOf};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
-};
 
-use crate::membership::encoding::{decode_membership, encode_membership};
+use crate::membership::Membership;
+use crate::membership::encoding::decode_membership;
 use crate::proto::appended::Outcome;
 use crate::proto::entry::Payload as PbPayload;
 use crate::proto::request::Call;
-use crate::types::{LogEntry, LogId, Payload, Vote, log_id, position};
-use crate::{Proposal, ShardSnapshot, SnapshotBytes, Types, proto as pb};
+use crate::types::{LeaderId, Vote, end_of};
+use crate::{ShardSnapshot, proto as pb};
 
 /// Names the invalid field of a received message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -39,25 +34,23 @@ pub(crate) fn stored_to_proto(entry: &Entry) -> pb::Stored {
     }
 }
 
-fn vote_to_proto(vote: &Vote) -> pb::Vote {
+pub(crate) fn vote_to_proto(vote: Vote) -> pb::Vote {
     pb::Vote {
-        term: vote.leader_id.term,
-        node: vote.leader_id.node_id,
-        is_committed: vote.committed,
+        term: vote.leader.term,
+        node: vote.leader.node,
+        is_committed: vote.is_committed,
     }
 }
 
-pub(super) fn vote_from_proto(vote: Option<pb::Vote>) -> Result<Vote, Malformed> {
+pub(crate) fn vote_from_proto(vote: Option<pb::Vote>) -> Result<Vote, Malformed> {
     let vote = vote.ok_or(Malformed("vote"))?;
-    Ok(if vote.is_committed {
-        Vote::new_committed(vote.term, vote.node)
-    } else {
-        Vote::new(vote.term, vote.node)
+    Ok(Vote {
+        is_committed: vote.is_committed,
+        ..Vote::new(vote.term, vote.node)
     })
 }
 
-fn log_id_to_proto(at: &LogId) -> pb::LogId {
-    let at = position(at);
+fn position_to_proto(at: Position) -> pb::LogId {
     pb::LogId {
         term: at.term,
         leader: at.leader,
@@ -65,63 +58,96 @@ fn log_id_to_proto(at: &LogId) -> pb::LogId {
     }
 }
 
-fn log_id_from_proto(at: pb::LogId) -> LogId {
-    log_id(Position {
+fn position_from_proto(at: pb::LogId) -> Position {
+    Position {
         term: at.term,
         leader: at.leader,
         index: at.index,
-    })
+    }
 }
 
-pub(crate) fn append_to_proto(request: AppendEntriesRequest<Types>) -> pb::AppendEntries {
+/// Entries from a leader. They are consecutive, and start right after `previous`.
+#[derive(Debug)]
+pub(crate) struct AppendEntries {
+    pub leader: LeaderId,
+    pub previous: Option<Position>,
+    pub entries: Vec<SentEntry>,
+    pub committed: Option<Position>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SentEntry {
+    pub position: Position,
+    pub payload: Payload,
+}
+
+/// The receiver makes the header of a blank entry or a membership itself.
+#[derive(Debug)]
+pub(crate) enum Payload {
+    Blank,
+    Membership(Membership),
+    Stored(Entry),
+}
+
+/// A request without entries yet.
+pub(crate) fn append_to_proto(
+    leader: LeaderId,
+    previous: Option<Position>,
+    committed: Option<Position>,
+) -> pb::AppendEntries {
     pb::AppendEntries {
-        vote: Some(vote_to_proto(&request.vote)),
-        previous: request.prev_log_id.as_ref().map(log_id_to_proto),
-        entries: request
-            .entries
-            .into_iter()
-            .filter_map(entry_to_proto)
-            .collect(),
-        committed: request.leader_commit.as_ref().map(log_id_to_proto),
+        vote: Some(vote_to_proto(Vote::for_leader(leader))),
+        previous: previous.map(position_to_proto),
+        entries: Vec::new(),
+        committed: committed.map(position_to_proto),
         created_ms: None,
     }
 }
 
-fn entry_to_proto(entry: LogEntry) -> Option<pb::Entry> {
-    let payload = match entry.payload {
-        EntryPayload::Blank => PbPayload::Blank(true),
-        EntryPayload::Membership(membership) => {
-            PbPayload::Membership(encode_membership(&membership).into())
-        }
-        EntryPayload::Normal(Proposal::Read(stored)) => PbPayload::Stored(stored_to_proto(&stored)),
-        // Never sent: entries are read from the log first.
-        EntryPayload::Normal(Proposal::New(_)) => return None,
-    };
-    Some(pb::Entry {
-        at: Some(log_id_to_proto(&entry.log_id)),
-        payload: Some(payload),
-    })
+pub(crate) fn add_entry(request: &mut pb::AppendEntries, entry: &Entry) {
+    let envelope = entry.envelope();
+    if envelope.position.index == 0 {
+        // Its header is not sent, and a joining replica may have another time from the catalog.
+        request.created_ms = Some(envelope.time.as_millis());
+    }
+    request.entries.push(pb::Entry {
+        at: Some(position_to_proto(envelope.position)),
+        payload: Some(match envelope.kind {
+            EntryKind::Blank => PbPayload::Blank(true),
+            EntryKind::Membership => PbPayload::Membership(entry.payload().clone()),
+            EntryKind::Append | EntryKind::Close | EntryKind::Activate => {
+                PbPayload::Stored(stored_to_proto(entry))
+            }
+        }),
+    });
 }
 
-pub(super) fn append_from_proto(
-    shard: ShardUid,
-    request: pb::AppendEntries,
-) -> Result<AppendEntriesRequest<Types>, Malformed> {
-    let entries = request
-        .entries
-        .into_iter()
-        .map(|entry| entry_from_proto(shard, entry));
-    Ok(AppendEntriesRequest {
-        vote: vote_from_proto(request.vote)?,
-        prev_log_id: request.previous.map(log_id_from_proto),
-        entries: entries.collect::<Result<_, _>>()?,
-        leader_commit: request.committed.map(log_id_from_proto),
-    })
+impl AppendEntries {
+    pub(crate) fn from_proto(
+        shard: ShardUid,
+        request: pb::AppendEntries,
+    ) -> Result<Self, Malformed> {
+        let previous = request.previous.map(position_from_proto);
+        let entries = request.entries.into_iter();
+        let entries = entries.map(|entry| entry_from_proto(shard, entry));
+        let entries: Vec<_> = entries.collect::<Result<_, _>>()?;
+        // The library does not check this, and a gap in the log would never be noticed.
+        let mut expected = (end_of(previous)..).zip(&entries);
+        if !expected.all(|(index, entry)| entry.position.index == index) {
+            return Err(Malformed("a gap between the entries"));
+        }
+        Ok(Self {
+            leader: vote_from_proto(request.vote)?.leader,
+            previous,
+            entries,
+            committed: request.committed.map(position_from_proto),
+        })
+    }
 }
 
 /// Verifies the checksums of the entry, as after a read from disk.
-fn entry_from_proto(shard: ShardUid, entry: pb::Entry) -> Result<LogEntry, Malformed> {
-    let at = log_id_from_proto(entry.at.ok_or(Malformed("entry.at"))?);
+fn entry_from_proto(shard: ShardUid, entry: pb::Entry) -> Result<SentEntry, Malformed> {
+    let position = position_from_proto(entry.at.ok_or(Malformed("entry.at"))?);
     let payload = match entry.payload.ok_or(Malformed("entry.payload"))? {
         PbPayload::Blank(_) => Payload::Blank,
         PbPayload::Membership(bytes) => {
@@ -132,157 +158,190 @@ fn entry_from_proto(shard: ShardUid, entry: pb::Entry) -> Result<LogEntry, Malfo
             if stored.header.len() != HEADER_LEN {
                 return Err(Malformed("entry.header"));
             }
-            let key = LogKey::new(shard, at.index);
+            let key = LogKey::new(shard, position.index);
             let stored = Entry::from_parts(key, &stored.header, stored.payload)
                 .map_err(|_| Malformed("entry: checksum mismatch"))?;
-            if stored.envelope().position != position(&at) {
+            if stored.envelope().position != position {
                 return Err(Malformed("entry: position mismatch"));
             }
-            Payload::Normal(Proposal::Read(stored))
+            Payload::Stored(stored)
         }
     };
-    Ok(LogEntry {
-        log_id: at,
-        payload,
-    })
+    Ok(SentEntry { position, payload })
 }
 
-pub(super) fn appended_to_proto(response: &AppendEntriesResponse<Types>) -> pb::Appended {
-    let outcome = |outcome: Outcome| pb::Appended {
-        outcome: outcome.into(),
-        ..pb::Appended::default()
-    };
-    match response {
-        AppendEntriesResponse::Success => outcome(Outcome::Done),
-        AppendEntriesResponse::PartialSuccess(matching) => pb::Appended {
-            matching: matching.as_ref().map(log_id_to_proto),
-            ..outcome(Outcome::Partial)
-        },
-        AppendEntriesResponse::Conflict => outcome(Outcome::Conflict),
-        AppendEntriesResponse::HigherVote(vote) => pb::Appended {
-            vote: Some(vote_to_proto(vote)),
-            ..outcome(Outcome::HigherVote)
-        },
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Appended {
+    Done,
+    /// The log lacks the previous entry. At most this many of its entries are the leader's; 743f1a3 does not say.
+    Conflict(Option<u64>),
+    HigherVote(Vote),
+}
+
+impl Appended {
+    pub(crate) fn to_proto(self) -> pb::Appended {
+        let (outcome, vote, common_entries_max) = match self {
+            Self::Done => (Outcome::Done, None, None),
+            Self::Conflict(common) => (Outcome::Conflict, None, common),
+            Self::HigherVote(vote) => (Outcome::HigherVote, Some(vote_to_proto(vote)), None),
+        };
+        pb::Appended {
+            outcome: outcome.into(),
+            matching: None,
+            vote,
+            common_entries_max,
+        }
+    }
+
+    pub(crate) fn from_proto(answer: &pb::Appended) -> Result<Self, Malformed> {
+        match Outcome::try_from(answer.outcome) {
+            Ok(Outcome::Done) => Ok(Self::Done),
+            Ok(Outcome::Conflict) => Ok(Self::Conflict(answer.common_entries_max)),
+            Ok(Outcome::HigherVote) => vote_from_proto(answer.vote).map(Self::HigherVote),
+            Ok(Outcome::Partial) | Err(_) => Err(Malformed("outcome")),
+        }
     }
 }
 
-pub(crate) fn appended_from_proto(
-    response: pb::Appended,
-) -> Result<AppendEntriesResponse<Types>, Malformed> {
-    Ok(match response.outcome() {
-        Outcome::Done => AppendEntriesResponse::Success,
-        Outcome::Partial => {
-            AppendEntriesResponse::PartialSuccess(response.matching.map(log_id_from_proto))
-        }
-        Outcome::Conflict => AppendEntriesResponse::Conflict,
-        Outcome::HigherVote => AppendEntriesResponse::HigherVote(vote_from_proto(response.vote)?),
-    })
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RequestVote {
+    pub vote: Vote,
+    pub last: Option<Position>,
+    /// Whether the leader asked for this election.
+    pub is_transfer: bool,
 }
 
-pub(crate) fn vote_request_to_proto(request: &VoteRequest<Types>) -> pb::RequestVote {
-    pb::RequestVote {
-        vote: Some(vote_to_proto(&request.vote)),
-        last: request.last_log_id.as_ref().map(log_id_to_proto),
-        is_transfer: request.leadership_transfer,
-        is_pre_vote: false,
+impl RequestVote {
+    pub(crate) fn to_proto(self) -> pb::RequestVote {
+        pb::RequestVote {
+            vote: Some(vote_to_proto(self.vote)),
+            last: self.last.map(position_to_proto),
+            is_transfer: self.is_transfer,
+            is_pre_vote: false,
+        }
+    }
+
+    pub(crate) fn from_proto(request: pb::RequestVote) -> Result<Self, Malformed> {
+        Ok(Self {
+            vote: vote_from_proto(request.vote)?,
+            last: request.last.map(position_from_proto),
+            is_transfer: request.is_transfer,
+        })
     }
 }
 
-pub(crate) fn pre_vote_to_proto(vote: &Vote, last: Option<Position>) -> pb::RequestVote {
-    pb::RequestVote {
+pub(crate) fn pre_vote_to_proto(vote: Vote, last: Option<Position>) -> Call {
+    Call::RequestVote(pb::RequestVote {
         vote: Some(vote_to_proto(vote)),
-        last: last.map(|last| log_id_to_proto(&log_id(last))),
+        last: last.map(position_to_proto),
         is_transfer: false,
         is_pre_vote: true,
+    })
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Voted {
+    pub vote: Vote,
+    pub is_granted: bool,
+    pub last: Option<Position>,
+}
+
+impl Voted {
+    pub(crate) fn to_proto(self) -> pb::Voted {
+        pb::Voted {
+            vote: Some(vote_to_proto(self.vote)),
+            is_granted: self.is_granted,
+            last: self.last.map(position_to_proto),
+            leader: String::new(),
+            is_joining: false,
+        }
+    }
+
+    pub(crate) fn from_proto(answer: &pb::Voted) -> Result<Self, Malformed> {
+        Ok(Self {
+            vote: vote_from_proto(answer.vote)?,
+            is_granted: answer.is_granted,
+            last: answer.last.map(position_from_proto),
+        })
     }
 }
 
-pub(crate) fn confirm_to_proto(vote: &Vote) -> pb::ConfirmLeader {
-    pb::ConfirmLeader {
+pub(crate) fn confirm_to_proto(vote: Vote) -> Call {
+    Call::ConfirmLeader(pb::ConfirmLeader {
         vote: Some(vote_to_proto(vote)),
-    }
+    })
 }
 
-pub(super) fn vote_request_from_proto(
-    request: pb::RequestVote,
-) -> Result<VoteRequest<Types>, Malformed> {
-    let mut vote = VoteRequest::new(
-        vote_from_proto(request.vote)?,
-        request.last.map(log_id_from_proto),
-    );
-    vote.leadership_transfer = request.is_transfer;
-    Ok(vote)
-}
-
-pub(super) fn voted_to_proto(response: &VoteResponse<Types>) -> pb::Voted {
-    pb::Voted {
-        vote: Some(vote_to_proto(&response.vote)),
-        is_granted: response.vote_granted,
-        last: response.last_log_id.as_ref().map(log_id_to_proto),
-        leader: String::new(),
-        is_joining: false,
-    }
-}
-
-pub(crate) fn voted_from_proto(response: &pb::Voted) -> Result<VoteResponse<Types>, Malformed> {
-    let last = response.last.map(log_id_from_proto);
-    Ok(VoteResponse::new(
-        vote_from_proto(response.vote)?,
-        last,
-        response.is_granted,
-    ))
-}
-
-pub(crate) fn snapshot_to_proto(
-    vote: &Vote,
-    snapshot: SnapshotOf<Types, SnapshotBytes>,
-) -> pb::InstallSnapshot {
-    pb::InstallSnapshot {
+pub(crate) fn snapshot_to_proto(shard: ShardUid, vote: Vote, snapshot: &ShardSnapshot) -> Call {
+    Call::InstallSnapshot(pb::InstallSnapshot {
         vote: Some(vote_to_proto(vote)),
-        snapshot: snapshot.snapshot.0.into(),
-    }
+        snapshot: snapshot.encode(shard).into(),
+    })
 }
 
 pub(super) fn snapshot_from_proto(
     shard: ShardUid,
     request: &pb::InstallSnapshot,
-) -> Result<(Vote, SnapshotOf<Types, SnapshotBytes>), Malformed> {
-    let decoded = ShardSnapshot::decode(shard, &request.snapshot);
-    let decoded = decoded.map_err(|_| Malformed("snapshot"))?;
-    let meta = SnapshotMetaOf::<Types> {
-        last_log_id: decoded.position.map(log_id),
-        last_membership: decoded.membership.clone(),
-    };
-    let snapshot = SnapshotBytes(request.snapshot.to_vec());
-    Ok((
-        vote_from_proto(request.vote)?,
-        SnapshotOf::<Types, SnapshotBytes> { meta, snapshot },
-    ))
+) -> Result<(LeaderId, ShardSnapshot), Malformed> {
+    let snapshot = ShardSnapshot::decode(shard, &request.snapshot).ok();
+    let snapshot = snapshot.filter(|snapshot| snapshot.position.is_some());
+    let snapshot = snapshot.ok_or(Malformed("snapshot"))?;
+    Ok((vote_from_proto(request.vote)?.leader, snapshot))
 }
 
-pub(super) fn installed_to_proto(response: &SnapshotResponse<Types>) -> pb::Vote {
-    vote_to_proto(&response.vote)
+/// The leader `from` asks the replica `to` to campaign, once it has the log through `last`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Transfer {
+    pub from: Vote,
+    pub to: u64,
+    pub last: Option<Position>,
 }
 
-pub(crate) fn installed_from_proto(vote: pb::Vote) -> Result<SnapshotResponse<Types>, Malformed> {
-    Ok(SnapshotResponse::new(vote_from_proto(Some(vote))?))
-}
+impl Transfer {
+    pub(crate) fn to_proto(self) -> Call {
+        Call::TransferLeader(pb::TransferLeader {
+            from: Some(vote_to_proto(self.from)),
+            to: self.to,
+            last: self.last.map(position_to_proto),
+        })
+    }
 
-pub(crate) fn transfer_to_proto(request: &TransferLeaderRequest<Types>) -> pb::TransferLeader {
-    pb::TransferLeader {
-        from: Some(vote_to_proto(request.from_leader())),
-        to: *request.to_node_id(),
-        last: request.last_log_id().map(log_id_to_proto),
+    pub(super) fn from_proto(request: pb::TransferLeader) -> Result<Self, Malformed> {
+        Ok(Self {
+            from: vote_from_proto(request.from)?,
+            to: request.to,
+            last: request.last.map(position_from_proto),
+        })
     }
 }
 
-pub(super) fn transfer_from_proto(
-    request: pb::TransferLeader,
-) -> Result<TransferLeaderRequest<Types>, Malformed> {
-    let from = vote_from_proto(request.from)?;
-    Ok(TransferLeaderRequest::new(
-        from,
-        request.to,
-        request.last.map(log_id_from_proto),
-    ))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_with_a_gap_is_refused() {
+        let leader = LeaderId { term: 1, node: 7 };
+        for (previous, indexes, is_accepted) in [
+            (None, &[][..], true),
+            (None, &[0, 1], true),
+            (Some(4), &[], true),
+            (Some(4), &[5, 6, 7], true),
+            (None, &[2, 3], false),
+            (Some(4), &[6], false),
+            (Some(4), &[5, 7], false),
+            (Some(4), &[4, 5], false),
+        ] {
+            let entry = |index: &u64| pb::Entry {
+                at: Some(position_to_proto(leader.at(*index))),
+                payload: Some(PbPayload::Blank(true)),
+            };
+            let request = pb::AppendEntries {
+                entries: indexes.iter().map(entry).collect(),
+                ..append_to_proto(leader, previous.map(|index| leader.at(index)), None)
+            };
+            let decoded = AppendEntries::from_proto(ShardUid::from_bits(42), request);
+            assert_eq!(decoded.is_ok(), is_accepted, "{previous:?} {indexes:?}");
+        }
+    }
 }

@@ -9,8 +9,7 @@
 
 mod health;
 mod link;
-mod messages;
-pub(crate) mod network;
+pub(crate) mod messages;
 pub(crate) mod receive;
 mod service;
 
@@ -23,11 +22,7 @@ use std::time::Duration;
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use anabranch_net::{Connector, Tcp};
 pub(crate) use link::{Link, PeerError};
-pub(crate) use messages::{
-    append_to_proto, appended_from_proto, confirm_to_proto, installed_from_proto,
-    pre_vote_to_proto, request, snapshot_to_proto, stored_to_proto, transfer_to_proto,
-    vote_request_to_proto, voted_from_proto,
-};
+pub(crate) use messages::request;
 pub use service::{Directory, RaftServer};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -67,7 +62,7 @@ pub struct Peers {
 }
 
 struct Peer {
-    link: Link,
+    link: Arc<Link>,
     health: Mutex<Health>,
 }
 
@@ -122,7 +117,7 @@ impl Peers {
         if let Some(peer) = peers.get(pod) {
             return peer.clone();
         }
-        let link = Link::new(pod.clone(), self.this.clone());
+        let link = Arc::new(Link::new(pod.clone(), self.this.clone()));
         let peer = Arc::new(Peer {
             link,
             health: Mutex::new(Health::unknown(Instant::now())),
@@ -139,7 +134,7 @@ impl Peers {
     }
 
     /// The connection to `pod`.
-    pub fn link(&self, pod: &PodName) -> Link {
+    pub fn link(&self, pod: &PodName) -> Arc<Link> {
         self.peer(pod).link.clone()
     }
 

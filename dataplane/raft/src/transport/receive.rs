@@ -3,45 +3,63 @@
 //! A message starts a stopped group. If a message finds that the group has failed, the group stops and reads its log
 //! from disk again.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use anabranch_domain::{PodName, Timestamp};
-use openraft::ServerState;
-use openraft::alias::{SnapshotOf, VoteOf};
-use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
-};
+use anabranch_store::LogError;
 use tokio::time::Instant;
 
+use super::messages::{AppendEntries, Appended, RequestVote, Transfer, Voted};
+use crate::ShardSnapshot;
 use crate::group_state::GroupState;
 use crate::leadership::{Leader, Leadership};
 use crate::lifecycle::Lifecycle;
 use crate::membership::joining;
-use crate::running::RaftHandle;
-use crate::types::{Vote, log_id};
-use crate::{SnapshotBytes, Types};
+use crate::pod_loop::ReplicaHandle;
+use crate::replica::Replica;
+use crate::types::{LeaderId, Vote};
+
+/// How long the target of a leadership transfer waits for the rest of the leader's log.
+const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Handles the messages for one group. See the [module](self).
 #[derive(Clone, Copy)]
 pub(crate) struct Receiver<'a>(pub &'a GroupState);
 
 impl Receiver<'_> {
-    async fn raft(self) -> Result<RaftHandle, String> {
+    /// Does not wait if the group runs, so that the requests of one stream keep their order.
+    async fn replica(self) -> Result<Arc<ReplicaHandle>, LogError> {
         self.0.suspicion().last_message_at = Some(Instant::now());
-        let raft = Lifecycle(self.0).running_or_start().await;
-        raft.map_err(|error| error.to_string())
+        match self.0.replica() {
+            Some(replica) => Ok(replica),
+            // Boxed, because this future is made for every request.
+            None => Box::pin(Lifecycle(self.0).running_or_start()).await,
+        }
+    }
+
+    /// Lets `replica` handle a request. Returns its answer once everything that the answer rests on is on disk.
+    async fn answer<T>(
+        self,
+        replica: &Arc<ReplicaHandle>,
+        handle: impl FnOnce(&mut Replica) -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
+        let handled = replica.try_change(|replica| Ok((handle(replica)?, replica.durable())));
+        if let Ok((answer, durable)) = handled
+            && durable.wait().await.is_ok()
+        {
+            return Ok(answer);
+        }
+        Err(Box::pin(Lifecycle(self.0).stop_if_failed(replica)).await)
     }
 
     /// Entries from a leader. `created_at` is the creation time of the shard, if its first entry is among them.
     pub(crate) async fn append_entries(
         self,
-        request: AppendEntriesRequest<Types>,
+        request: AppendEntries,
         created_at: Option<Timestamp>,
-    ) -> Result<AppendEntriesResponse<Types>, String> {
-        if !is_gapless(&request) {
-            return Err("the message has a gap between its entries".to_owned());
-        }
-        let raft = self.raft().await?;
+    ) -> Result<Appended, LogError> {
+        let replica = self.replica().await?;
         if let Some(created_at) = created_at {
             self.0.journal.set_created_at(created_at);
         }
@@ -50,54 +68,34 @@ impl Receiver<'_> {
             suspicion.leader_is_candidate = false;
             suspicion.leaderless_since = None;
         }
-        let (term, committed) = (request.vote.leader_id.term, request.leader_commit);
-        match raft.append_entries(request).await {
-            Ok(response) => {
-                if matches!(response, AppendEntriesResponse::Success) {
-                    joining::finish_if_caught_up(self.0, term, committed).await?;
-                }
-                Ok(response)
-            }
-            Err(error) => Err(self.handle_failure(&raft, &error).await),
+        let (leader, committed) = (request.leader, request.committed);
+        let answer = self.answer(&replica, |it| it.append_entries(request));
+        let answer = answer.await?;
+        if answer == Appended::Done && self.0.is_joining() {
+            Box::pin(joining::finish_if_caught_up(self.0, leader, committed)).await?;
         }
+        Ok(answer)
     }
 
     /// A vote request. This replica refuses it while it follows a living leader, unless the leader itself asked for
     /// the election: a candidate that is partitioned from the leader must not replace it.
-    pub(crate) async fn vote(
-        self,
-        request: VoteRequest<Types>,
-    ) -> Result<VoteResponse<Types>, String> {
-        let raft = self.raft().await?;
-        let candidate = request.vote.leader_id.node_id;
+    pub(crate) async fn vote(self, request: RequestVote) -> Result<Voted, LogError> {
+        let replica = self.replica().await?;
+        let candidate = request.vote.leader.node;
         let follows_leader =
-            !request.leadership_transfer && self.leader_other_than(candidate, &raft).is_some();
-        if follows_leader || self.0.is_joining() {
-            let known = self.0.journal.with(|state| (state.vote, state.last));
-            let (vote, last) = known.ok_or("the log is being read again")?;
-            let vote = vote.unwrap_or_else(|| Vote::new(0, self.0.settings.node));
-            return Ok(VoteResponse::new(vote, last.map(log_id), false));
-        }
-        // Skips the leader lease of the library: the check above replaces it.
-        let request = VoteRequest {
-            leadership_transfer: true,
-            ..request
-        };
-        let response = raft.vote(request).await;
-        match response {
-            Ok(response) => Ok(response),
-            Err(error) => Err(self.handle_failure(&raft, &error).await),
-        }
+            !request.is_transfer && self.leader_other_than(candidate, &replica).is_some();
+        let is_open = !follows_leader && !self.0.is_joining();
+        self.answer(&replica, |it| it.vote(request, is_open)).await
     }
 
     /// Returns whether this replica would grant a vote request, and the leader if that is why it would refuse.
     pub(crate) async fn pre_vote(
         self,
-        request: &VoteRequest<Types>,
-    ) -> Result<(bool, Option<PodName>), String> {
-        let raft = self.raft().await?;
-        let candidate = request.vote.leader_id.node_id;
-        if let Some(leader) = self.leader_other_than(candidate, &raft) {
+        request: RequestVote,
+    ) -> Result<(bool, Option<PodName>), LogError> {
+        let replica = self.replica().await?;
+        let candidate = request.vote.leader.node;
+        if let Some(leader) = self.leader_other_than(candidate, &replica) {
             return Ok((false, Some(leader)));
         }
         if self.0.is_joining() {
@@ -107,122 +105,57 @@ impl Receiver<'_> {
             self.0.suspicion().is_asked_to_lead = true;
         }
         let known = self.0.journal.with(|state| (state.vote, state.last));
-        let (vote, last) = known.ok_or("the log is being read again")?;
-        if vote.is_some_and(|vote| vote.committed && vote.leader_id.node_id == candidate) {
+        let (vote, last) = known.ok_or(LogError::Reloading)?;
+        if vote.is_some_and(|vote| vote.elected(candidate)) {
             // The last known leader asks for votes, so it no longer leads.
             self.0.suspicion().leader_is_candidate = true;
         }
-        Ok((request.last_log_id >= last.map(log_id), None))
+        Ok((request.last >= last, None))
     }
 
     /// The living leader that this replica follows, unless that is `candidate`.
-    fn leader_other_than(self, candidate: u64, raft: &RaftHandle) -> Option<PodName> {
-        if raft.metrics().borrow_watched().state == ServerState::Leader {
+    fn leader_other_than(self, candidate: u64, replica: &ReplicaHandle) -> Option<PodName> {
+        if replica.look(Replica::leadership).is_some() {
             let peers = self.0.settings.peers.as_ref();
             return peers.map(|peers| peers.pod().clone());
         }
         let vote = self.0.journal.with(|state| state.vote).flatten();
         match Leadership(self.0).leader() {
-            Leader::Other(pod) if vote.is_some_and(|vote| vote.leader_id.node_id != candidate) => {
+            Leader::Other(pod) if vote.is_some_and(|vote| vote.leader.node != candidate) => {
                 Some(pod)
             }
             _ => None,
         }
     }
 
-    /// Stops the group if `error` is fatal to it. Returns the error text for the sender.
-    async fn handle_failure(self, raft: &RaftHandle, error: &impl std::fmt::Display) -> String {
-        let has_stopped = raft.metrics().borrow_watched().running_state.is_err();
-        if has_stopped {
-            tracing::warn!(shard = %self.0.journal.shard(), %error, "replica failed, reading its log again");
-            Lifecycle(self.0).stop_failed().await;
-        }
-        error.to_string()
-    }
-
     pub(crate) async fn install_snapshot(
         self,
-        vote: VoteOf<Types>,
-        snapshot: SnapshotOf<Types, SnapshotBytes>,
-    ) -> Result<SnapshotResponse<Types>, String> {
-        let raft = self.raft().await?;
-        match raft.install_full_snapshot(vote, snapshot).await {
-            Ok(response) => Ok(response),
-            Err(error) => Err(self.handle_failure(&raft, &error).await),
-        }
+        leader: LeaderId,
+        snapshot: &ShardSnapshot,
+    ) -> Result<Vote, LogError> {
+        let replica = self.replica().await?;
+        self.answer(&replica, |it| it.install_snapshot(leader, snapshot))
+            .await
     }
 
-    /// A leader that transfers its leadership to this replica. Returns the reason for a refusal; empty if this
-    /// replica campaigns.
-    pub(crate) async fn transfer_leader(
-        self,
-        request: TransferLeaderRequest<Types>,
-    ) -> Result<String, String> {
-        let raft = self.raft().await?;
+    /// A leader that transfers its leadership. Returns the reason for a refusal; empty if this replica campaigns.
+    pub(crate) async fn transfer_leader(self, request: Transfer) -> Result<&'static str, LogError> {
+        if request.to != self.0.settings.node {
+            // A leader of 743f1a3 tells all its followers.
+            return Ok("");
+        }
+        let replica = self.replica().await?;
         if self.0.is_joining() {
-            return Ok("the replica has not finished joining".to_owned());
+            return Ok("the replica has not finished joining");
         }
-        let accepted = raft.handle_transfer_leader(request).await;
-        let accepted = accepted.map_err(|error| error.to_string())?;
-        Ok(accepted
-            .err()
-            .map(|refused| refused.to_string())
-            .unwrap_or_default())
-    }
-}
-
-/// Whether the entries are consecutive and start right after `prev_log_id`. The library does not check this, and a
-/// gap in the log would never be noticed.
-fn is_gapless(request: &AppendEntriesRequest<Types>) -> bool {
-    let first = request.prev_log_id.map_or(0, |previous| previous.index + 1);
-    let entries = request.entries.iter();
-    (first..)
-        .zip(entries)
-        .all(|(index, entry)| entry.log_id.index == index)
-}
-
-#[cfg(test)]
-mod tests {
-    use anabranch_store::entry::Position;
-    use openraft::EntryPayload;
-
-    use super::*;
-    use crate::types::LogEntry;
-
-    #[test]
-    fn a_message_with_a_gap_is_refused() {
-        let at = |index| {
-            log_id(Position {
-                term: 1,
-                leader: 7,
-                index,
-            })
-        };
-        for (previous, indexes, is_accepted) in [
-            (None, &[][..], true),
-            (None, &[0, 1], true),
-            (Some(4), &[], true),
-            (Some(4), &[5, 6, 7], true),
-            (None, &[2, 3], false),
-            (Some(4), &[6], false),
-            (Some(4), &[5, 7], false),
-            (Some(4), &[4, 5], false),
-        ] {
-            let entry = |index: &u64| LogEntry {
-                log_id: at(*index),
-                payload: EntryPayload::Blank,
-            };
-            let request = AppendEntriesRequest {
-                vote: Vote::new_committed(1, 7),
-                prev_log_id: previous.map(at),
-                entries: indexes.iter().map(entry).collect(),
-                leader_commit: None,
-            };
-            assert_eq!(
-                is_gapless(&request),
-                is_accepted,
-                "{previous:?} {indexes:?}"
-            );
+        let deadline = Instant::now() + TAKE_OVER_TIMEOUT;
+        match replica
+            .wait_for(deadline, |it| it.can_take_over(&request))
+            .await
+        {
+            Some(true) => replica.try_change(|it| it.campaign(true)).map(|()| ""),
+            Some(false) => Ok("the replica has voted since"),
+            None => Ok("the replica lacks a part of the log"),
         }
     }
 }

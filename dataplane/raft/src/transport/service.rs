@@ -11,7 +11,7 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::messages;
+use super::messages::{self, AppendEntries, RequestVote, Transfer};
 use crate::proto::raft_service_server::{RaftService, RaftServiceServer};
 use crate::proto::request::Call;
 use crate::proto::response::Answer;
@@ -125,17 +125,24 @@ async fn replica_answer(
 ) -> Result<Answer, String> {
     let group = directory.group(shard);
     let group = group.ok_or_else(|| format!("no replica of shard {shard} on this pod"))?;
-    let malformed = |malformed: messages::Malformed| malformed.to_string();
     match call {
         Call::AppendEntries(request) => {
             let created_at = request.created_ms.map(Timestamp::from_millis);
-            let request = messages::append_from_proto(shard, request).map_err(malformed)?;
-            let response = group.receiver().append_entries(request, created_at).await?;
-            Ok(Answer::Appended(messages::appended_to_proto(&response)))
+            let request = AppendEntries::from_proto(shard, request).map_err(text)?;
+            let answer = group.receiver().append_entries(request, created_at).await;
+            Ok(Answer::Appended(answer.map_err(text)?.to_proto()))
         }
+        // Boxed, so that the future for entries is small.
+        other => Box::pin(rare_answer(&group, shard, other)).await,
+    }
+}
+
+async fn rare_answer(group: &Group, shard: ShardUid, call: Call) -> Result<Answer, String> {
+    let receiver = group.receiver();
+    match call {
         Call::RequestVote(request) if request.is_pre_vote => {
-            let request = messages::vote_request_from_proto(request).map_err(malformed)?;
-            let (is_granted, leader) = group.receiver().pre_vote(&request).await?;
+            let request = RequestVote::from_proto(request).map_err(text)?;
+            let (is_granted, leader) = receiver.pre_vote(request).await.map_err(text)?;
             Ok(Answer::Voted(pb::Voted {
                 is_granted,
                 leader: leader.map(|pod| pod.to_string()).unwrap_or_default(),
@@ -144,31 +151,38 @@ async fn replica_answer(
             }))
         }
         Call::RequestVote(request) => {
-            let request = messages::vote_request_from_proto(request).map_err(malformed)?;
-            let response = group.receiver().vote(request).await?;
-            Ok(Answer::Voted(messages::voted_to_proto(&response)))
+            let request = RequestVote::from_proto(request).map_err(text)?;
+            let voted = receiver.vote(request).await.map_err(text)?;
+            Ok(Answer::Voted(voted.to_proto()))
         }
         Call::InstallSnapshot(request) => {
-            let decoded = messages::snapshot_from_proto(shard, &request);
-            let (vote, snapshot) = decoded.map_err(malformed)?;
-            let response = group.receiver().install_snapshot(vote, snapshot).await?;
-            Ok(Answer::Installed(messages::installed_to_proto(&response)))
+            let (leader, snapshot) =
+                messages::snapshot_from_proto(shard, &request).map_err(text)?;
+            let vote = receiver.install_snapshot(leader, &snapshot).await;
+            Ok(Answer::Installed(messages::vote_to_proto(
+                vote.map_err(text)?,
+            )))
         }
         Call::TransferLeader(request) => {
-            let request = messages::transfer_from_proto(request).map_err(malformed)?;
-            let refused = group.receiver().transfer_leader(request).await?;
+            let request = Transfer::from_proto(request).map_err(text)?;
+            let refused = receiver.transfer_leader(request).await.map_err(text)?;
+            let refused = refused.to_owned();
             Ok(Answer::Transferred(pb::Transferred { refused }))
         }
         Call::ConfirmLeader(request) => {
-            let vote = messages::vote_from_proto(request.vote).map_err(malformed)?;
+            let vote = messages::vote_from_proto(request.vote).map_err(text)?;
             Ok(Answer::Confirmed(group.read_index().answer(&vote).await?))
         }
         Call::ReadEntry(request) => {
             let entry = group.repair().committed_entry(request.index).await?;
             Ok(Answer::Entry(entry))
         }
-        Call::Ping(_) => Err("unexpected ping".to_owned()),
+        Call::AppendEntries(_) | Call::Ping(_) => Err("unexpected request".to_owned()),
     }
+}
+
+fn text(error: impl fmt::Display) -> String {
+    error.to_string()
 }
 
 impl fmt::Debug for RaftServer {

@@ -1,6 +1,6 @@
 //! In each log, entries are in the order of their leaderships.
 //!
-//! A leadership is a pair of term and leader, compared in this order. openraft may elect a second leader in the same
+//! A leadership is a pair of term and leader, compared in this order. A group may elect a second leader in the same
 //! term if its node ID is greater, which fences the first. Raft's rule "one leader per term" therefore becomes: one
 //! leader per leadership (`logs_agree` checks this), and leaderships never decrease in a log.
 

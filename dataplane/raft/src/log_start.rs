@@ -1,0 +1,88 @@
+//! Reads what a group needs from its log before it runs: the entries that are not applied, and which leader appended which.
+
+use anabranch_store::LogError;
+use anabranch_store::entry::Position;
+
+use crate::bootstrap::FIRST_TERM;
+use crate::catch_up::read_message;
+use crate::group_state::GroupState;
+use crate::types::LeaderId;
+use crate::{Journal, RepairAttempts, recovery};
+
+/// Brings the entries that are not applied into memory. Only a crash leaves any that are only on disk.
+pub(crate) async fn load_unapplied(group: &GroupState) -> Result<(), LogError> {
+    let journal = &group.journal;
+    let indexes = journal.with(|state| state.visible_end()..state.tail_start());
+    let mut indexes = indexes.ok_or(LogError::Reloading)?;
+    let mut entries = Vec::new();
+    while !indexes.is_empty() {
+        let (reading, rest) = (journal.clone(), indexes.clone());
+        let read = journal.read_blocking(move || read_message(&reading, rest));
+        match read.await {
+            Ok(read) if read.is_empty() => {
+                return Err(recovery::missing(journal.shard(), indexes.start).into());
+            }
+            Ok(read) => {
+                indexes.start += read.len() as u64;
+                entries.extend(read);
+            }
+            Err(error) => match error.damaged_entry() {
+                Some(damaged) if group.repair.repair_log_end(damaged.index).await => {}
+                _ => return Err(error),
+            },
+        }
+    }
+    journal.restore_tail(entries);
+    Ok(())
+}
+
+/// The last trimmed entry or the first one, and then the first entry of each later leader.
+pub(crate) async fn first_entries(group: &GroupState) -> Result<Vec<Position>, LogError> {
+    let ends = group.journal.with(|state| (state.purged, state.last));
+    let (purged, Some(last)) = ends.ok_or(LogError::Reloading)? else {
+        return Ok(Vec::new());
+    };
+    // The first term has one leader. So a group that never had an election reads nothing.
+    let first = purged.or((last.term == FIRST_TERM).then_some(Position { index: 0, ..last }));
+    if let Some(first) = first.filter(|first| LeaderId::of(*first) == LeaderId::of(last)) {
+        return Ok(vec![first]);
+    }
+    let mut attempts = RepairAttempts::default();
+    loop {
+        let journal = group.journal.clone();
+        let search = move || search(&journal, first, last);
+        match group.journal.read_blocking(search).await {
+            Err(error) if group.repair.repair_after(&error, &mut attempts).await => {}
+            found => return found,
+        }
+    }
+}
+
+/// Leaders never decrease in a log, so each is found by bisection. Blocks.
+fn search(
+    journal: &Journal,
+    first: Option<Position>,
+    last: Position,
+) -> Result<Vec<Position>, LogError> {
+    let position = |index| {
+        let envelope = journal.envelope(index)?;
+        let envelope = envelope.ok_or_else(|| recovery::missing(journal.shard(), index))?;
+        Ok::<_, LogError>(envelope.position)
+    };
+    let mut newest = first.map_or_else(|| position(0), Ok)?;
+    let mut firsts = vec![newest];
+    while LeaderId::of(newest) != LeaderId::of(last) && newest.index < last.index {
+        let (mut low, mut high) = (newest.index, last);
+        while low + 1 < high.index {
+            let middle = position(low.midpoint(high.index))?;
+            if LeaderId::of(middle) == LeaderId::of(newest) {
+                low = middle.index;
+            } else {
+                high = middle;
+            }
+        }
+        newest = high;
+        firsts.push(newest);
+    }
+    Ok(firsts)
+}

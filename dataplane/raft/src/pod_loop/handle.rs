@@ -1,0 +1,113 @@
+//! The lock around a running replica, which also gives it its turn in the loop.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anabranch_store::{LogError, Store};
+use tokio::sync::Notify;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Event, Round};
+use crate::GroupSettings;
+use crate::catch_up::CatchUp;
+use crate::replica::Replica;
+
+pub(crate) struct ReplicaHandle {
+    locked: Mutex<Locked>,
+    inbox: UnboundedSender<Event>,
+    /// Notified after each change.
+    changed: Notify,
+    pub catch_up: CatchUp,
+}
+
+struct Locked {
+    replica: Replica,
+    /// Whether it waits for a round.
+    is_queued: bool,
+}
+
+impl ReplicaHandle {
+    pub(crate) fn new(replica: Replica, settings: &GroupSettings, catch_up: CatchUp) -> Arc<Self> {
+        Arc::new(Self {
+            locked: Mutex::new(Locked {
+                replica,
+                is_queued: false,
+            }),
+            inbox: settings.loops.next_inbox(),
+            changed: Notify::new(),
+            catch_up,
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Locked> {
+        self.locked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn store(&self) -> &Arc<dyn Store> {
+        self.catch_up.journal.store()
+    }
+
+    pub(super) fn inbox(&self) -> UnboundedSender<Event> {
+        self.inbox.clone()
+    }
+
+    pub(crate) fn look<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
+        look(&self.lock().replica)
+    }
+
+    /// Changes the replica. What it asks for happens in the next round.
+    pub(crate) fn change<T>(self: &Arc<Self>, change: impl FnOnce(&mut Replica) -> T) -> T {
+        let mut locked = self.lock();
+        let result = change(&mut locked.replica);
+        let needs_round = !locked.is_queued && locked.replica.needs_round();
+        locked.is_queued |= needs_round;
+        drop(locked);
+        if needs_round {
+            // The loop ends only with its runtime.
+            let _ = self.inbox.send(Event::NeedsRound(self.clone()));
+        }
+        self.changed.notify_waiters();
+        result
+    }
+
+    /// Like [`Self::change`], for [`Replica::try_change`].
+    pub(crate) fn try_change<T>(
+        self: &Arc<Self>,
+        change: impl FnOnce(&mut Replica) -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
+        self.change(|replica| replica.try_change(change))
+    }
+
+    /// The replica asks for the next round at once if this one has left work.
+    pub(super) fn take_part(self: &Arc<Self>, round: &mut Round) -> Option<(u64, bool)> {
+        self.lock().is_queued = false;
+        self.change(|replica| replica.take_part(round))
+    }
+
+    /// Resolves after the next change.
+    pub(crate) fn changed(&self) -> impl Future<Output = ()> {
+        self.changed.notified()
+    }
+
+    /// Waits until `look` finds something. `None` at `deadline`.
+    pub(crate) async fn wait_for<T>(
+        &self,
+        deadline: Instant,
+        look: impl Fn(&Replica) -> Option<T>,
+    ) -> Option<T> {
+        loop {
+            let changed = self.changed();
+            if let Some(found) = self.look(&look) {
+                return Some(found);
+            }
+            timeout_at(deadline, changed).await.ok()?;
+        }
+    }
+}
+
+impl fmt::Debug for ReplicaHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.look(|replica| replica.fmt(f))
+    }
+}

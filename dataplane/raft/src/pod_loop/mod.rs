@@ -1,0 +1,198 @@
+//! The loops of a process. Each serves many replicas, in rounds.
+//!
+//! ```text
+//!  proposals, requests ──► replicas ──► round: apply ── one write ── requests to the peers ── outcomes
+//!                             ▲                             │                  │
+//!                             └──────── finished writes ◄───┘     answers ◄────┘
+//! ```
+//!
+//! A put that spreads over hundreds of shards is therefore one write, one batch on the stream to each peer, and one wake-up
+//! when these are done.
+//!
+//! **Invariant:** a replica belongs to one loop and takes part once in a round, so its writes keep their order.
+
+mod effects;
+mod handle;
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+
+use anabranch_store::{Store, StoreError, WriteSet};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use self::effects::Effects;
+pub(crate) use self::handle::ReplicaHandle;
+use crate::Outcome;
+use crate::proposal_responder::ProposalResponder;
+use crate::replica::Effect;
+
+/// Events that one round takes. Bounds how long a round keeps its thread.
+const ROUND_EVENTS_MAX: usize = 4_096;
+
+/// The replicas in one write, each with its own number for it.
+type Writers = Vec<(Arc<ReplicaHandle>, u64)>;
+
+/// The queue of these is bounded: a replica is in it at most once, and waits for its writes.
+enum Event {
+    NeedsRound(Arc<ReplicaHandle>),
+    Written(Writers, Result<(), StoreError>),
+}
+
+/// The loops of a process: one for two worker threads, because callers do about half of the work on their own tasks. They
+/// start with the first replica, and end with the last.
+#[derive(Debug, Default)]
+pub(crate) struct Loops {
+    inboxes: OnceLock<Vec<UnboundedSender<Event>>>,
+    started: AtomicUsize,
+}
+
+impl Loops {
+    /// The inbox for a replica that starts.
+    fn next_inbox(&self) -> UnboundedSender<Event> {
+        let inboxes = self.inboxes.get_or_init(|| {
+            let workers = tokio::runtime::Handle::current().metrics().num_workers();
+            let start = |_| {
+                let (inbox, events) = unbounded_channel();
+                tokio::spawn(run(events));
+                inbox
+            };
+            (0..workers.div_ceil(2)).map(start).collect()
+        });
+        inboxes[self.started.fetch_add(1, Ordering::Relaxed) % inboxes.len()].clone()
+    }
+}
+
+/// What the replicas of one round ask for.
+#[derive(Default)]
+pub(crate) struct Round {
+    synced: Write,
+    /// Of shards with asynchronous durability.
+    unsynced: Write,
+    pub effects: Vec<Effect>,
+    pub outcomes: Vec<(ProposalResponder, Option<Outcome>)>,
+}
+
+#[derive(Default)]
+struct Write {
+    set: WriteSet,
+    writers: Writers,
+}
+
+impl Round {
+    fn write(&mut self, is_synced: bool) -> &mut Write {
+        if is_synced {
+            &mut self.synced
+        } else {
+            &mut self.unsynced
+        }
+    }
+
+    pub(crate) fn set(&mut self, is_synced: bool) -> &mut WriteSet {
+        &mut self.write(is_synced).set
+    }
+
+    fn submit(&mut self) {
+        self.unsynced.set.allow_async_durability();
+        for write in [&mut self.unsynced, &mut self.synced] {
+            let Some((first, _)) = write.writers.first() else {
+                continue;
+            };
+            let (store, inbox): (Arc<dyn Store>, _) = (first.store().clone(), first.inbox());
+            let Write { set, writers } = std::mem::take(write);
+            let mut completion = Completion { writers, inbox };
+            store.submit(set, Box::new(move |result| completion.report(result)));
+        }
+    }
+}
+
+/// Reports a write to its loop, also if the store drops it.
+struct Completion {
+    writers: Writers,
+    inbox: UnboundedSender<Event>,
+}
+
+impl Completion {
+    fn report(&mut self, result: Result<(), StoreError>) {
+        let writers = std::mem::take(&mut self.writers);
+        if !writers.is_empty() {
+            // The loop ends only with its runtime.
+            let _ = self.inbox.send(Event::Written(writers, result));
+        }
+    }
+}
+
+impl Drop for Completion {
+    fn drop(&mut self) {
+        self.report(Err(StoreError::Closed));
+    }
+}
+
+struct PodLoop {
+    events: UnboundedReceiver<Event>,
+    effects: Effects,
+    /// The replicas of the next round.
+    waiting: Vec<Arc<ReplicaHandle>>,
+    round: Round,
+}
+
+async fn run(events: UnboundedReceiver<Event>) {
+    let mut pod_loop = PodLoop {
+        events,
+        effects: Effects::new(),
+        waiting: Vec::new(),
+        round: Round::default(),
+    };
+    while poll_fn(|context| pod_loop.poll_work(context)).await {
+        pod_loop.run_round();
+    }
+}
+
+impl PodLoop {
+    /// Passes answers and finished writes to their replicas, until one needs a round. False when the last replica is gone.
+    fn poll_work(&mut self, context: &mut Context<'_>) -> Poll<bool> {
+        self.effects.poll(context);
+        while self.waiting.is_empty() {
+            let Some(first) = std::task::ready!(self.events.poll_recv(context)) else {
+                return Poll::Ready(false);
+            };
+            self.take(first);
+            for _ in 1..ROUND_EVENTS_MAX {
+                match self.events.try_recv() {
+                    Ok(event) => self.take(event),
+                    Err(_) => break,
+                }
+            }
+        }
+        Poll::Ready(true)
+    }
+
+    fn take(&mut self, event: Event) {
+        match event {
+            Event::NeedsRound(replica) => self.waiting.push(replica),
+            Event::Written(writers, result) => {
+                for (replica, number) in writers {
+                    replica.change(|replica| replica.on_written(number, &result));
+                }
+            }
+        }
+    }
+
+    fn run_round(&mut self) {
+        for replica in self.waiting.drain(..) {
+            let write = replica.take_part(&mut self.round);
+            for effect in self.round.effects.drain(..) {
+                self.effects.start(&replica, effect);
+            }
+            if let Some((number, is_synced)) = write {
+                self.round.write(is_synced).writers.push((replica, number));
+            }
+        }
+        self.round.submit();
+        // Last, because the proposers encode their next entries here.
+        for (responder, outcome) in self.round.outcomes.drain(..) {
+            responder.respond(outcome);
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! How a replica answers leaders and candidates. The caller sends each answer once the writes so far are on disk.
+
+use anabranch_store::LogError;
+use anabranch_store::entry::{EntryBuilder, Position};
+use raft::eraftpb::{Message, MessageType};
+
+use super::Replica;
+use super::library_log::{library_entry, library_snapshot};
+use crate::ShardSnapshot;
+use crate::membership::encoding::encode_membership;
+use crate::transport::messages::{
+    AppendEntries, Appended, Payload, RequestVote, SentEntry, Transfer, Voted,
+};
+use crate::types::{LeaderId, Vote, end_of};
+
+impl Replica {
+    /// The vote that outranks a request of `leader`.
+    fn outranking(&self, leader: LeaderId) -> Option<Vote> {
+        let is_own = leader.node == self.raft.id;
+        let own = self.vote.unwrap_or_default();
+        (own.leader > leader || is_own).then_some(own)
+    }
+
+    /// Steps the request of `sender`, and returns the library's answer.
+    fn answer(
+        &mut self,
+        kind: MessageType,
+        sender: LeaderId,
+        mut request: Message,
+    ) -> Result<Message, LogError> {
+        (request.from, request.term) = (sender.node, self.term_of(sender)?);
+        self.step(kind, request)?;
+        let missing = || LogError::Raft("the request got no answer".to_owned());
+        self.raft.msgs.pop().ok_or_else(missing)
+    }
+
+    fn term_at(&mut self, position: Option<Position>) -> Result<u64, LogError> {
+        position.map_or(Ok(0), |position| self.term_of(LeaderId::of(position)))
+    }
+
+    pub(crate) fn append_entries(&mut self, request: AppendEntries) -> Result<Appended, LogError> {
+        let AppendEntries {
+            leader,
+            previous,
+            mut entries,
+            committed,
+        } = request;
+        if let Some(vote) = self.outranking(leader) {
+            return Ok(Appended::HigherVote(vote));
+        }
+        let known = self.raft.raft_log.committed;
+        // The library ignores a whole message that starts among the committed entries. Every leader has the same ones.
+        let (previous_end, previous_term) = if end_of(previous) < known {
+            entries.retain(|entry| entry.position.index >= known);
+            (known, self.raft.raft_log.commit_info().1)
+        } else {
+            (end_of(previous), self.term_at(previous)?)
+        };
+        let mut message = Message {
+            index: previous_end,
+            log_term: previous_term,
+            commit: end_of(committed),
+            ..Message::default()
+        };
+        for SentEntry { position, .. } in &entries {
+            let entry = library_entry(position.index + 1, self.term_at(Some(*position))?);
+            message.entries.push(entry);
+        }
+        let answer = self.answer(MessageType::MsgAppend, leader, message)?;
+        self.raise_vote(Vote::for_leader(leader));
+        if answer.reject {
+            return Ok(Appended::Conflict(Some(answer.reject_hint)));
+        }
+        if let Some(first) = self.raft.raft_log.unstable_entries().first() {
+            let kept = first.index - 1;
+            if kept < self.log().end {
+                self.truncate(kept)?;
+            }
+            for entry in entries.into_iter().filter(|it| it.position.index >= kept) {
+                self.append_sent(entry)?;
+            }
+            self.finish_appending()?;
+        }
+        Ok(Appended::Done)
+    }
+
+    fn append_sent(&mut self, sent: SentEntry) -> Result<(), LogError> {
+        let (shard, position) = (self.journal.shard(), sent.position);
+        let at = self.state(|state| state.entry_position)?;
+        let (entry, bytes) = match sent.payload {
+            Payload::Blank => EntryBuilder::blank(at).place_as_entry(shard, position),
+            Payload::Membership(members) => {
+                let builder = EntryBuilder::membership(at, &encode_membership(&members));
+                builder.place_as_entry(shard, position)
+            }
+            Payload::Stored(entry) if entry.envelope().first_ordinal == at.first_ordinal => {
+                // Memory and disk share this copy. So the message that contained the entry can be freed.
+                let bytes = entry.to_bytes();
+                (entry.with_bytes(&bytes), bytes)
+            }
+            Payload::Stored(entry) => {
+                return Err(LogError::Raft(format!(
+                    "entry {} of shard {shard} starts at ordinal {}, expected {}",
+                    position.index,
+                    entry.envelope().first_ordinal,
+                    at.first_ordinal
+                )));
+            }
+        };
+        let term = self.term_at(Some(position))?;
+        self.append(entry, bytes, term)
+    }
+
+    /// `is_open`: whether this replica votes at all.
+    pub(crate) fn vote(&mut self, request: RequestVote, is_open: bool) -> Result<Voted, LogError> {
+        let (candidate, last) = (request.vote.leader, self.log().position(self.log().end));
+        // The library would adopt the term of a candidate that it refuses, which ends the present leadership.
+        let is_granted =
+            is_open && request.last >= last && self.outranking(candidate).is_none() && {
+                let message = Message {
+                    index: end_of(request.last),
+                    log_term: self.term_at(request.last)?,
+                    ..Message::default()
+                };
+                let answer = self.answer(MessageType::MsgRequestVote, candidate, message)?;
+                self.raise_vote(Vote::for_candidate(candidate));
+                !answer.reject
+            };
+        Ok(Voted {
+            vote: self.vote.unwrap_or(Vote::new(0, self.raft.id)),
+            is_granted,
+            last,
+        })
+    }
+
+    /// Replaces the log with `snapshot`, unless the log has its last entry. Returns this replica's vote.
+    pub(crate) fn install_snapshot(
+        &mut self,
+        leader: LeaderId,
+        snapshot: &ShardSnapshot,
+    ) -> Result<Vote, LogError> {
+        if let Some(vote) = self.outranking(leader) {
+            return Ok(vote);
+        }
+        let (end, term) = (end_of(snapshot.position), self.term_at(snapshot.position)?);
+        let mut seen = library_snapshot(end, term);
+        // The library refuses a snapshot without this replica, but a learner may need one from before it was added.
+        seen.mut_metadata().mut_conf_state().voters = vec![self.raft.id];
+        let mut message = Message::default();
+        message.set_snapshot(seen);
+        self.answer(MessageType::MsgSnapshot, leader, message)?;
+        self.raise_vote(Vote::for_leader(leader));
+        if let Some(position) = snapshot.position.filter(|_| self.raft.snap().is_some()) {
+            let journal = &self.journal;
+            journal.install(self.writes.synced(journal), snapshot, position);
+            self.raft.mut_store().restart(position, term);
+            self.raft.raft_log.stable_snap(end);
+            self.raft.raft_log.applied = end;
+            self.writes.truncate(0);
+            self.submitted_end = 0;
+            self.unapplied_members.clear();
+            self.adopt_newest_members()?;
+        }
+        Ok(Vote::for_leader(leader))
+    }
+
+    /// Whether the leader of `request` still leads, and this replica has its log on disk. `None` while it may still arrive.
+    pub(crate) fn can_take_over(&self, request: &Transfer) -> Option<bool> {
+        if self.vote > Some(request.from) || !self.is_running() {
+            return Some(false);
+        }
+        let stored = self.log().position(self.raft.raft_log.persisted);
+        let is_whole = self.raft.raft_log.persisted == self.log().end && stored >= request.last;
+        (self.vote == Some(request.from) && is_whole).then_some(true)
+    }
+}

@@ -1,0 +1,200 @@
+//! How a replica becomes the leader, takes proposals, and gives its leadership to another one.
+
+use std::collections::BTreeSet;
+
+use anabranch_store::LogError;
+use anabranch_store::entry::EntryBuilder;
+use raft::StateRole;
+use raft::eraftpb::{self, Message, MessageType};
+
+use super::Replica;
+use crate::membership::Membership;
+use crate::membership::encoding::encode_membership;
+use crate::proposal_responder::ProposalResponder;
+use crate::transport::messages::{Transfer, Voted};
+use crate::types::{LeaderId, Vote};
+
+/// A caught-up follower may lack this many entries: they are being sent.
+const LAG_ENTRIES_MAX: u64 = 64;
+
+/// Why a membership was not proposed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ChangeRefused {
+    #[error("this replica does not lead, or is transferring its leadership")]
+    NotLeading,
+    #[error("an earlier change of the replicas is not committed yet")]
+    InProgress,
+    #[error("the replicas do not form a valid membership")]
+    Invalid,
+}
+
+impl Replica {
+    /// Leads under the stored vote, without an election and without a new entry. Safe only if the disk has every entry that
+    /// was ever sent under that vote.
+    pub(crate) fn resume(&mut self) -> Result<(), LogError> {
+        let own = self.raft.id;
+        let is_elected = self.vote.is_some_and(|vote| vote.elected(own));
+        let Some(progress) = self.raft.mut_prs().get_mut(own).filter(|_| is_elected) else {
+            return Ok(());
+        };
+        progress.become_replicate();
+        (self.raft.state, self.raft.leader_id) = (StateRole::Leader, own);
+        self.update_followers();
+        self.raft.maybe_commit();
+        self.raft.bcast_append();
+        self.send_requests()
+    }
+
+    /// Starts an election in the next term. Does nothing on a leader, on a replica that is no voter, and while entries are
+    /// not on disk. `is_transfer`: the leader asked for it.
+    pub(crate) fn campaign(&mut self, is_transfer: bool) -> Result<(), LogError> {
+        let own = self.raft.id;
+        let is_stored = self.raft.raft_log.persisted == self.log().end;
+        if self.leadership().is_some() || !self.members.has_voter(own) || !is_stored {
+            return Ok(());
+        }
+        let term = self.vote.map_or(0, |vote| vote.leader.term);
+        let vote = Vote::new(term.saturating_add(1), own);
+        // The library campaigns for the number after its own.
+        let number = self.term_of(vote.leader)?;
+        self.raft.become_follower(number - 1, raft::INVALID_ID);
+        self.raise_vote(vote);
+        self.raft.campaign(if is_transfer {
+            raft::CAMPAIGN_TRANSFER
+        } else {
+            raft::CAMPAIGN_ELECTION
+        });
+        self.begin_leading()
+    }
+
+    /// Takes the answer of `voter` to the request for `asked`.
+    pub(crate) fn on_voted(
+        &mut self,
+        voter: u64,
+        asked: Vote,
+        voted: Voted,
+    ) -> Result<(), LogError> {
+        self.yield_to(voted.vote)?;
+        if self.vote != Some(asked) || self.raft.state != StateRole::Candidate {
+            return Ok(());
+        }
+        let answer = Message {
+            from: voter,
+            term: self.raft.term,
+            reject: !voted.is_granted || voted.vote.leader != asked.leader,
+            ..Message::default()
+        };
+        self.step(MessageType::MsgRequestVoteResponse, answer)?;
+        self.begin_leading()
+    }
+
+    /// If the election is won, the library has appended the first entry of the term.
+    fn begin_leading(&mut self) -> Result<(), LogError> {
+        if let Some(leader) = self.leadership() {
+            self.raise_vote(Vote::for_leader(leader));
+            self.update_followers();
+            let entry_position = self.state(|state| state.entry_position)?;
+            self.place(leader, EntryBuilder::blank(entry_position))?;
+        }
+        self.send_requests()
+    }
+
+    /// Gives `builder` the position of the entry that the library has just appended. Returns its end.
+    fn place(&mut self, leader: LeaderId, builder: EntryBuilder) -> Result<u64, LogError> {
+        let position = leader.at(self.log().end);
+        let (entry, bytes) = builder.place_as_entry(self.journal.shard(), position);
+        self.append(entry, bytes, self.raft.term)?;
+        self.finish_appending()?;
+        Ok(self.log().end)
+    }
+
+    fn append_own(&mut self, leader: LeaderId, builder: EntryBuilder) -> Result<u64, LogError> {
+        if !self.raft.append_entry(&mut [eraftpb::Entry::default()]) {
+            return Err(LogError::Raft("the entry was dropped".to_owned()));
+        }
+        let end = self.place(leader, builder)?;
+        self.raft.bcast_append();
+        self.send_requests()?;
+        Ok(end)
+    }
+
+    fn takes_proposals(&self, leader: LeaderId) -> bool {
+        self.leadership() == Some(leader) && self.raft.lead_transferee.is_none()
+    }
+
+    /// Proposes an entry that was made for the leadership `leader`. Under another one, its ordinals might be wrong.
+    pub(crate) fn propose(
+        &mut self,
+        leader: LeaderId,
+        builder: EntryBuilder,
+        responder: ProposalResponder,
+    ) {
+        let next_ordinal = self.journal.entry_position().map(|at| at.first_ordinal);
+        let end = (!self.has_refused
+            && self.takes_proposals(leader)
+            && next_ordinal == Some(builder.envelope().first_ordinal))
+        .then(|| self.try_change(|replica| replica.append_own(leader, builder)));
+        let end = end.and_then(Result::ok);
+        self.has_refused |= end.is_none();
+        self.proposals.push_back((end, responder));
+    }
+
+    /// Proposes the membership that `change` makes of the newest one. This replica must stay a voter.
+    pub(crate) fn propose_members(
+        &mut self,
+        leader: LeaderId,
+        change: impl FnOnce(&Membership) -> Option<Membership>,
+    ) -> Result<Result<(), ChangeRefused>, LogError> {
+        if !self.takes_proposals(leader) {
+            return Ok(Err(ChangeRefused::NotLeading));
+        }
+        if !self.unapplied_members.is_empty() {
+            return Ok(Err(ChangeRefused::InProgress));
+        }
+        let Some(members) = change(&self.members).filter(|it| it.has_voter(leader.node)) else {
+            return Ok(Err(ChangeRefused::Invalid));
+        };
+        let entry_position = self.state(|state| state.entry_position)?;
+        let builder = EntryBuilder::membership(entry_position, &encode_membership(&members));
+        self.append_own(leader, builder).map(|_| Ok(()))
+    }
+
+    /// Takes no more proposals, so that `target` can get the whole log. Returns the request that makes it campaign.
+    pub(crate) fn begin_transfer(&mut self, target: u64) -> Option<Transfer> {
+        let from = Vote::for_leader(self.leadership()?);
+        self.raft.lead_transferee = Some(target);
+        Some(Transfer {
+            from,
+            to: target,
+            last: self.log().position(self.log().end),
+        })
+    }
+
+    pub(crate) fn abort_transfer(&mut self) {
+        self.raft.abort_leader_transfer();
+    }
+
+    /// The end of the entries that `node` is known to have.
+    pub(crate) fn matched(&self, node: u64) -> u64 {
+        let progress = self.raft.prs().get(node);
+        progress.map_or(0, |progress| progress.matched)
+    }
+
+    /// Whether a majority has answered this leader since it started.
+    pub(crate) fn has_quorum(&self) -> bool {
+        let has_answered = |node| node == self.raft.id || self.followers.has_answered(node);
+        self.leadership().is_some() && self.members.has_majority(has_answered)
+    }
+
+    /// Whether every replica has the whole log. True on a follower, which does not know.
+    pub(crate) fn is_fully_replicated(&self) -> bool {
+        let mut all = self.raft.prs().iter();
+        self.leadership().is_none() || all.all(|(_, it)| it.matched == self.log().end)
+    }
+
+    /// Whether all of `nodes` have the leader's log, except for at most [`LAG_ENTRIES_MAX`] entries.
+    pub(crate) fn are_caught_up(&self, nodes: &BTreeSet<u64>) -> bool {
+        let has_log = |node: &u64| self.matched(*node) + LAG_ENTRIES_MAX >= self.log().end;
+        nodes.iter().all(has_log)
+    }
+}

@@ -1,0 +1,469 @@
+//! One running replica: the Raft library's state machine, and what it has asked for. Never waits, and has no task.
+//!
+//! Callers change it under its lock, on their own tasks. The log in memory changes at once. Writes, messages and outcomes
+//! wait for the next round of the [loop](crate::pod_loop), which handles those of many replicas together.
+//!
+//! **Invariants.** An answer to another replica waits for all earlier writes. A request waits until the vote under which it
+//! is sent is on disk, but not for the leader's own entries. An entry is applied only after its write was submitted, so
+//! no snapshot reaches the disk before it.
+
+mod following;
+mod leading;
+mod library_log;
+mod replication;
+mod terms;
+mod voters;
+mod writes;
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, LazyLock};
+
+use anabranch_store::entry::{Entry, Position};
+use anabranch_store::keys::{LogKey, RaftItem};
+use anabranch_store::{Family, LogError, StoreError};
+use bytes::Bytes;
+use raft::eraftpb::{Message, MessageType};
+use raft::{Config, Raft, StateRole};
+
+pub(crate) use self::leading::ChangeRefused;
+use self::library_log::LibraryLog;
+pub(crate) use self::replication::{Effect, Sent, Session};
+pub(crate) use self::writes::Durable;
+use self::writes::{Stored, Writes};
+use crate::log_state::LogState;
+use crate::membership::Membership;
+use crate::membership::encoding::membership_in;
+use crate::pod_loop::Round;
+use crate::proposal_responder::ProposalResponder;
+use crate::stored_values::{encode_position, encode_vote};
+use crate::types::{LeaderId, Vote, end_of};
+use crate::{GroupSettings, Journal, Outcome, Peers, state_machine};
+
+/// How many messages with entries may be in flight to one replica of one shard.
+const MESSAGES_IN_FLIGHT_MAX: usize = 8;
+/// The commit index is written with the next entries once this many have followed the last one, or this many bytes. An
+/// older value is safe: it only leaves more for the next start to read.
+const COMMIT_INDEX_ENTRIES: u32 = 8;
+const COMMIT_INDEX_BYTES: usize = 64 << 10;
+
+/// The library's own log lines name terms and indexes that mean nothing outside of it.
+static NO_LOGGER: LazyLock<slog::Logger> =
+    LazyLock::new(|| slog::Logger::root(slog::Discard, slog::o!()));
+
+#[derive(Debug)]
+enum Status {
+    Running,
+    /// It only finishes its writes.
+    Stopped,
+    /// The log in memory may differ from that on disk.
+    Failed(LogError),
+}
+
+pub(crate) struct Replica {
+    raft: Raft<LibraryLog>,
+    journal: Arc<Journal>,
+    peers: Option<Arc<Peers>>,
+    status: Status,
+    /// The newest vote, on disk or not. The library's term is that of its leader.
+    vote: Option<Vote>,
+    /// The newest membership in the log.
+    members: Membership,
+    /// The memberships in the log that are not applied yet, with the ends of their entries.
+    unapplied_members: VecDeque<(u64, Membership)>,
+    writes: Writes,
+    /// The end of the entries whose write was submitted.
+    submitted_end: u64,
+    /// Entries and their bytes since the commit index was written.
+    since_commit_index: (u32, usize),
+    /// In their order, with the end of each entry. A refused one has none, and ends after those before it.
+    proposals: VecDeque<(Option<u64>, ProposalResponder)>,
+    /// Later proposals build on a refused one, so they are refused too.
+    has_refused: bool,
+    followers: replication::Followers,
+    effects: Vec<Effect>,
+    /// The effects wait for the write with this number.
+    effects_after: u64,
+}
+
+impl Replica {
+    /// A follower over `journal`, whose unapplied entries are in memory. `firsts`: see [`LibraryLog::new`].
+    pub(crate) fn new(
+        journal: Arc<Journal>,
+        settings: &GroupSettings,
+        firsts: &[Position],
+    ) -> Result<Self, LogError> {
+        let known = journal.with(|state| {
+            let unapplied = (state.visible_end()..).map_while(|index| state.in_tail(index));
+            let members = unapplied.filter_map(|entry| Some((entry, membership_in(entry)?)));
+            let members = members.map(|(entry, members)| Ok((entry.key().index + 1, members?)));
+            let members: Result<_, LogError> = members.collect();
+            let ends = (state.first_index(), state.next_index());
+            (ends, state.visible_end(), state.vote, members)
+        });
+        let (ends, applied, vote, unapplied_members) = known.ok_or(LogError::Reloading)?;
+        let log = LibraryLog::new(journal.clone(), firsts, ends).ok_or_else(no_term_left)?;
+        let config = Config {
+            id: settings.node,
+            max_inflight_msgs: MESSAGES_IN_FLIGHT_MAX,
+            // The log limits the messages: only it knows the size of the entries.
+            max_size_per_msg: raft::NO_LIMIT,
+            skip_bcast_commit: true,
+            ..Config::default()
+        };
+        let raft = Raft::new(&config, log, &NO_LOGGER).map_err(|error| library_error(&error))?;
+        let mut replica = Self {
+            raft,
+            followers: replication::Followers::new(journal.shard()),
+            journal,
+            peers: settings.peers.clone(),
+            status: Status::Running,
+            vote,
+            members: Membership::default(),
+            unapplied_members: unapplied_members?,
+            writes: Writes::default(),
+            submitted_end: ends.1,
+            since_commit_index: (0, 0),
+            proposals: VecDeque::new(),
+            has_refused: false,
+            effects: Vec::new(),
+            effects_after: 0,
+        };
+        let log = &mut replica.raft.raft_log;
+        (log.committed, log.applied) = (applied, applied);
+        replica.adopt_newest_members()?;
+        if let Some(vote) = vote {
+            let term = replica.term_of(vote.leader)?;
+            replica.raft.become_follower(term, raft::INVALID_ID);
+        }
+        Ok(replica)
+    }
+
+    fn log(&self) -> &LibraryLog {
+        self.raft.store()
+    }
+
+    fn state<T>(&self, change: impl FnOnce(&mut LogState) -> T) -> Result<T, LogError> {
+        self.journal.with_mut(change).ok_or(LogError::Reloading)
+    }
+
+    fn term_of(&mut self, leader: LeaderId) -> Result<u64, LogError> {
+        let terms = &mut self.raft.mut_store().terms;
+        terms.number(leader).ok_or_else(no_term_left)
+    }
+
+    fn step(&mut self, kind: MessageType, mut message: Message) -> Result<(), LogError> {
+        message.set_msg_type(kind);
+        let stepped = self.raft.step(message);
+        stepped.map_err(|error| library_error(&error))
+    }
+
+    /// Runs `change`, unless the replica has stopped. An error in the middle of a change stops it.
+    pub(crate) fn try_change<T>(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
+        self.check_running()?;
+        change(self).inspect_err(|error| self.fail(error.clone()))
+    }
+
+    /// [`LogError::Reloading`] after a stop.
+    pub(crate) fn check_running(&self) -> Result<(), LogError> {
+        match &self.status {
+            Status::Running => Ok(()),
+            Status::Stopped => Err(LogError::Reloading),
+            Status::Failed(error) => Err(error.clone()),
+        }
+    }
+
+    fn is_running(&self) -> bool {
+        matches!(self.status, Status::Running)
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.status, Status::Failed(_))
+    }
+
+    fn fail(&mut self, error: LogError) {
+        if !self.has_failed() {
+            self.status = Status::Failed(error);
+        }
+        self.effects.clear();
+        self.writes.abandon();
+    }
+
+    /// Takes no more proposals or messages. The followers still learn the commit index.
+    pub(crate) fn stop(&mut self) {
+        if self.is_running() {
+            self.send_commit_index();
+            self.status = Status::Stopped;
+        }
+    }
+
+    /// The leadership of this replica, if it leads.
+    pub(crate) fn leadership(&self) -> Option<LeaderId> {
+        let leads = self.is_running() && self.raft.state == StateRole::Leader;
+        self.vote.filter(|_| leads).map(|vote| vote.leader)
+    }
+
+    /// The newest membership in the log, and whether it is applied.
+    pub(crate) fn members(&self) -> (&Membership, bool) {
+        (&self.members, self.unapplied_members.is_empty())
+    }
+
+    pub(crate) fn durable(&mut self) -> Durable {
+        self.writes.durable()
+    }
+
+    /// Writes `vote`, unless the replica has a greater one.
+    fn raise_vote(&mut self, vote: Vote) {
+        if Some(vote) <= self.vote {
+            return;
+        }
+        let before = self.vote.replace(vote);
+        let (journal, value) = (&self.journal, encode_vote(self.journal.shard(), &vote));
+        let set = self.writes.synced(journal);
+        set.put_critical(Family::Raft, journal.key(RaftItem::Vote), value);
+        if before.is_none_or(|before| before.leader != vote.leader) {
+            self.effects_after = self.writes.newest();
+            self.followers.clear();
+        }
+    }
+
+    /// Stops leading or campaigning, if another replica has a vote for a later candidate.
+    fn yield_to(&mut self, other: Vote) -> Result<(), LogError> {
+        if self.vote.is_none_or(|own| own.leader < other.leader) {
+            let term = self.term_of(other.leader)?;
+            self.raft.become_follower(term, raft::INVALID_ID);
+            self.raise_vote(Vote::for_candidate(other.leader));
+        }
+        Ok(())
+    }
+
+    /// Adds an entry that the library has appended under `term` to the log in memory and to the next write.
+    fn append(&mut self, entry: Entry, bytes: Bytes, term: u64) -> Result<(), LogError> {
+        let (key, position) = (entry.key(), entry.envelope().position);
+        if let Some(members) = membership_in(&entry).transpose()? {
+            if members.hosts().len() > 1 {
+                self.begin_commit_index()?;
+            }
+            self.unapplied_members.push_back((key.index + 1, members));
+        }
+        self.raft.mut_store().push(position, term);
+        self.since_commit_index.0 += 1;
+        self.since_commit_index.1 += bytes.len();
+        self.journal.append(entry, bytes.len());
+        // Critical: the shard has already checked the free space, and a refused write would leave a gap in the log.
+        let set = self.writes.entries(&self.journal);
+        set.put_critical(Family::Log, key.encode(), bytes);
+        Ok(())
+    }
+
+    /// Tells the library that the log has all entries that it appended, and adopts a membership among them.
+    fn finish_appending(&mut self) -> Result<(), LogError> {
+        let log = &mut self.raft.raft_log;
+        let (Some(first), Some(last)) = (log.unstable.entries.first(), log.unstable.entries.last())
+        else {
+            return Ok(());
+        };
+        let (first, last, term) = (first.index, last.index, last.term);
+        log.stable_entries(last, term);
+        match self.unapplied_members.back() {
+            Some((end, _)) if *end >= first => self.adopt_newest_members(),
+            _ => Ok(()),
+        }
+    }
+
+    /// From its second replica on, a group may have uncommitted entries on disk, and needs a commit index there. Without
+    /// one, a restart would resume this term, so no other replica gets an entry before it is written.
+    fn begin_commit_index(&mut self) -> Result<(), LogError> {
+        let first = self.state(|state| {
+            let first = state.committed.is_none();
+            first.then(|| *state.committed.insert(state.applied.unwrap_or_default()))
+        })?;
+        if let Some(committed) = first {
+            self.writes.synced(&self.journal);
+            self.write_commit_index(committed);
+            self.effects_after = self.writes.newest();
+        }
+        Ok(())
+    }
+
+    fn write_commit_index(&mut self, committed: Position) {
+        let journal = &self.journal;
+        let value = encode_position(journal.shard(), committed);
+        let set = self.writes.entries(journal);
+        set.put_critical(Family::Raft, journal.key(RaftItem::Committed), value);
+        self.since_commit_index = (0, 0);
+    }
+
+    fn adopt_newest_members(&mut self) -> Result<(), LogError> {
+        self.members = match self.unapplied_members.back() {
+            Some((_, members)) => members.clone(),
+            None => self.state(|state| state.membership.members.clone())?,
+        };
+        let tracker = voters::tracker(&self.members, self.raft.prs(), self.log().end.max(1));
+        *self.raft.mut_prs() = tracker.map_err(|error| library_error(&error))?;
+        self.update_followers();
+        self.raft.post_conf_change();
+        Ok(())
+    }
+
+    /// Trims the log through `purged`, an applied entry. A follower that lacks it gets a snapshot.
+    pub(crate) fn trim_through(&mut self, purged: Position) -> Result<(), LogError> {
+        if purged.index >= self.log().start {
+            let journal = &self.journal;
+            journal.add_purge(self.writes.synced(journal), purged);
+            self.state(|state| state.purge(purged))?;
+            self.raft.mut_store().trim(purged);
+        }
+        Ok(())
+    }
+
+    /// Takes the result of the write `number`.
+    pub(crate) fn on_written(&mut self, number: u64, result: &Result<(), StoreError>) {
+        if let Err(error) = result {
+            self.journal.record_failure(error);
+            self.fail(LogError::Store(error.clone()));
+        }
+        let stored = self.writes.finish(number);
+        if let Some(Stored { end, vote }) = stored.filter(|_| !self.has_failed()) {
+            self.journal.with_mut(|state| {
+                state.stored_end = state.stored_end.max(end);
+                state.vote = vote;
+            });
+            // A failure shows in the status.
+            let _ = self.try_change(|replica| {
+                let term = replica.raft.raft_log.term(end).unwrap_or_default();
+                replica.raft.on_persist_entries(end, term);
+                replica.send_requests()
+            });
+        }
+        self.writes.release();
+    }
+
+    /// Whether [`Self::take_part`] has something to do.
+    pub(crate) fn needs_round(&self) -> bool {
+        self.writes.has_next()
+            || self.can_apply()
+            || self.has_ended_proposal()
+            || (!self.effects.is_empty() && self.writes.has_finished(self.effects_after))
+    }
+
+    fn can_apply(&self) -> bool {
+        let log = &self.raft.raft_log;
+        self.is_running() && log.applied < log.committed.min(self.submitted_end)
+    }
+
+    /// Whether the oldest proposal will get no outcome. One that was refused for a leadership transfer waits for its end: the
+    /// shard stops the group when a proposal fails.
+    fn has_ended_proposal(&self) -> bool {
+        self.proposals.front().is_some_and(|(end, _)| {
+            self.leadership().is_none() || (end.is_none() && self.raft.lead_transferee.is_none())
+        })
+    }
+
+    /// Applies what is committed, and adds the outcomes, the next write and the effects to `round`. Returns the number of
+    /// the write, and whether it is synced.
+    pub(crate) fn take_part(&mut self, round: &mut Round) -> Option<(u64, bool)> {
+        self.end_proposals(round);
+        if self.can_apply() {
+            // A failure shows in the status.
+            let _ = self.try_change(|replica| replica.apply(round));
+            self.end_proposals(round);
+            self.announce_commit_index();
+        }
+        if self.writes.has_finished(self.effects_after) {
+            round.effects.append(&mut self.effects);
+        }
+        if !self.writes.has_next() {
+            return None;
+        }
+        let (entries, bytes) = self.since_commit_index;
+        if (entries >= COMMIT_INDEX_ENTRIES || bytes >= COMMIT_INDEX_BYTES)
+            && let Some(committed) = self.journal.with(|state| state.committed)
+        {
+            self.since_commit_index = (0, 0);
+            if let Some(committed) = committed {
+                self.write_commit_index(committed);
+            }
+        }
+        let is_synced = self.writes.needs_sync() || !self.journal.has_async_durability();
+        self.submitted_end = self.log().end;
+        let stored = Stored {
+            end: self.submitted_end,
+            vote: self.vote,
+        };
+        Some((self.writes.submit(round.set(is_synced), stored), is_synced))
+    }
+
+    fn end_proposals(&mut self, round: &mut Round) {
+        while self.has_ended_proposal() {
+            let ended = self.proposals.pop_front();
+            round
+                .outcomes
+                .extend(ended.map(|(_, responder)| (responder, None)));
+        }
+    }
+
+    fn apply(&mut self, round: &mut Round) -> Result<(), LogError> {
+        while self.can_apply() {
+            let index = self.raft.raft_log.applied;
+            let (applied, needs_snapshot) = state_machine::apply(&self.journal, index)?;
+            let end = index + 1;
+            self.raft.raft_log.applied = end;
+            self.unapplied_members.pop_front_if(|(at, _)| *at == end);
+            if needs_snapshot {
+                let journal = &self.journal;
+                journal.add_snapshot(self.writes.synced(journal));
+            }
+            if let Some((_, responder)) = self.proposals.pop_front_if(|(at, _)| *at == Some(end)) {
+                round.outcomes.push((responder, Some(Outcome { applied })));
+            }
+        }
+        self.journal.advanced().notify_waiters();
+        Ok(())
+    }
+
+    /// Deletes the entries after `end`, none of which is applied.
+    fn truncate(&mut self, end: u64) -> Result<(), LogError> {
+        let last = self.log().position(end);
+        self.state(|state| state.truncate(last))?;
+        let set = self.writes.synced(&self.journal);
+        set.delete_range(Family::Log, LogKey::from(self.journal.shard(), end));
+        self.raft.mut_store().truncate(end_of(last));
+        self.writes.truncate(end);
+        self.submitted_end = self.submitted_end.min(end);
+        let memberships = self.unapplied_members.len();
+        self.unapplied_members.retain(|(at, _)| *at <= end);
+        if self.unapplied_members.len() < memberships {
+            self.adopt_newest_members()?;
+        }
+        Ok(())
+    }
+}
+
+fn no_term_left() -> LogError {
+    LogError::Raft("the term is out of range".to_owned())
+}
+
+fn library_error(error: &raft::Error) -> LogError {
+    LogError::Raft(error.to_string())
+}
+
+impl fmt::Debug for Replica {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let log = &self.raft.raft_log;
+        let progress: Vec<_> = self.raft.prs().iter().collect();
+        f.debug_struct("Replica")
+            .field("status", &self.status)
+            .field("role", &self.raft.state)
+            .field("vote", &self.vote)
+            .field("members", &self.members)
+            .field("log", &(self.log().start..self.log().end))
+            .field("committed", &log.committed)
+            .field("applied", &log.applied)
+            .field("progress", &progress)
+            .finish_non_exhaustive()
+    }
+}

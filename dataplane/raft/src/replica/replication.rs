@@ -1,0 +1,454 @@
+//! Turns the library's messages into requests, and their answers into its messages.
+//!
+//! The library expects heartbeats to repair what the network loses. There are none here, so every request has an answer or
+//! fails, and a follower whose request has failed is probed again.
+
+use std::sync::Arc;
+
+use anabranch_domain::ShardUid;
+use anabranch_store::LogError;
+use anabranch_store::entry::Entry;
+use bytes::Bytes;
+use raft::ProgressState;
+use raft::eraftpb::{Message, MessageType};
+
+use super::Replica;
+use crate::proto as pb;
+use crate::proto::request::Call;
+use crate::throttle::budget::FollowerReads;
+use crate::transport::Link;
+use crate::transport::messages::{self, Appended, RequestVote};
+use crate::types::Vote;
+
+/// The requests to one follower since it last failed or refused one. What happens to earlier ones is ignored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Session {
+    pub node: u64,
+    number: u64,
+}
+
+/// A request with the entries after `previous_end`, through `end`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sent {
+    pub session: Session,
+    previous_end: u64,
+    end: u64,
+}
+
+/// What the loop does for a replica.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    /// Sends a request, and reports to [`Replica::on_appended`].
+    Append(Arc<Link>, pb::Request, Sent),
+    /// Asks for a vote, and reports to [`Replica::on_voted`].
+    Vote(Arc<Link>, pb::Request, Vote),
+    /// Sends the snapshot at the start of the log, and reports to [`Replica::on_installed`].
+    Snapshot(Arc<Link>, Session, Vote),
+    /// Reads entries from this index on, and reports to [`Replica::on_fetched`].
+    Fetch(Session, u64, Option<FollowerReads>),
+    /// Calls [`Replica::probe`] after a pause, once the follower's pod answers.
+    ProbeLater(Arc<Link>, Session),
+    /// Calls [`Replica::send_commit_index`] after a short pause.
+    CommitIndexLater,
+}
+
+#[derive(Debug)]
+struct Follower {
+    session: Session,
+    link: Arc<Link>,
+    has_answered: bool,
+    /// The end of the committed entries, as far as it was told.
+    told_committed: u64,
+    /// How far the next probe goes back after a conflict. Doubles, because a pod of 743f1a3 does not say where its log ends.
+    step_back: u64,
+    is_fetching: bool,
+    /// Set between two reads from disk.
+    reads: Option<FollowerReads>,
+}
+
+/// The other replicas, while this one leads.
+#[derive(Debug)]
+pub(super) struct Followers {
+    shard: Bytes,
+    all: Vec<Follower>,
+    last_session: u64,
+    is_commit_index_scheduled: bool,
+}
+
+impl Followers {
+    pub(super) fn new(shard: ShardUid) -> Self {
+        Self {
+            shard: Bytes::copy_from_slice(&shard.to_bytes()),
+            all: Vec::new(),
+            last_session: 0,
+            is_commit_index_scheduled: false,
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.all.clear();
+    }
+
+    pub(super) fn has_answered(&self, node: u64) -> bool {
+        let mut all = self.all.iter();
+        all.any(|it| it.session.node == node && it.has_answered)
+    }
+
+    fn of(&mut self, node: u64) -> Option<&mut Follower> {
+        self.all.iter_mut().find(|it| it.session.node == node)
+    }
+
+    fn of_session(&mut self, session: Session) -> Option<&mut Follower> {
+        self.all.iter_mut().find(|it| it.session == session)
+    }
+
+    fn new_session(&mut self, node: u64) -> Session {
+        self.last_session += 1;
+        let number = self.last_session;
+        Session { node, number }
+    }
+
+    /// Starts the next session, if `session` is the present one.
+    fn renew(&mut self, session: Session) -> Option<&mut Follower> {
+        let next = self.new_session(session.node);
+        let follower = self.of_session(session)?;
+        (
+            follower.session,
+            follower.is_fetching,
+            follower.told_committed,
+        ) = (next, false, 0);
+        Some(follower)
+    }
+
+    fn request(&self, to: u64, call: Call) -> pb::Request {
+        pb::Request {
+            id: 0,
+            shard: self.shard.clone(),
+            to,
+            call: Some(call),
+        }
+    }
+}
+
+impl Replica {
+    fn link(&self, node: u64) -> Option<Arc<Link>> {
+        let pod = self.members.hosts().get(&node)?.0.as_ref()?;
+        Some(self.peers.as_ref()?.link(pod))
+    }
+
+    /// Makes the other members the followers, if this replica leads.
+    pub(super) fn update_followers(&mut self) {
+        if self.leadership().is_none() {
+            return;
+        }
+        let (members, own) = (self.members.hosts(), self.raft.id);
+        let followers = &mut self.followers.all;
+        followers.retain(|it| members.contains_key(&it.session.node));
+        for node in members.keys().copied().filter(|node| *node != own) {
+            let link = self.link(node);
+            if let Some(link) = link.filter(|_| self.followers.of(node).is_none()) {
+                let session = self.followers.new_session(node);
+                self.followers.all.push(Follower {
+                    session,
+                    link,
+                    has_answered: false,
+                    told_committed: 0,
+                    step_back: 1,
+                    is_fetching: false,
+                    reads: None,
+                });
+            }
+            // The library sends a snapshot only to a follower that has answered a heartbeat.
+            if let Some(progress) = self.raft.mut_prs().get_mut(node) {
+                progress.recent_active = true;
+            }
+        }
+    }
+
+    pub(crate) fn is_in_session(&mut self, session: Session) -> bool {
+        self.is_running() && self.followers.of_session(session).is_some()
+    }
+
+    /// Turns the library's messages into effects, and continues with followers whose next entry is only on disk.
+    pub(super) fn send_requests(&mut self) -> Result<(), LogError> {
+        let mut messages = std::mem::take(&mut self.raft.msgs);
+        for message in messages.drain(..) {
+            match message.msg_type {
+                MessageType::MsgAppend => {
+                    self.send_entries(message.to, message.index, message.entries.len());
+                }
+                MessageType::MsgSnapshot => self.send_snapshot(message.to),
+                MessageType::MsgRequestVote => self.ask_for_vote(&message),
+                // A leadership transfer does not wait for the library's request: see `begin_transfer`.
+                MessageType::MsgTimeoutNow => {}
+                other => return Err(LogError::Raft(format!("unexpected message {other:?}"))),
+            }
+        }
+        self.raft.msgs = messages;
+        for follower in 0..self.followers.all.len() {
+            self.continue_from_disk(follower);
+        }
+        Ok(())
+    }
+
+    fn ask_for_vote(&mut self, message: &Message) {
+        let (Some(vote), Some(link)) = (self.vote, self.link(message.to)) else {
+            return;
+        };
+        let request = RequestVote {
+            vote,
+            last: self.log().position(message.index),
+            is_transfer: message.context == raft::CAMPAIGN_TRANSFER,
+        };
+        let call = Call::RequestVote(request.to_proto());
+        let request = self.followers.request(message.to, call);
+        self.effects.push(Effect::Vote(link, request, vote));
+    }
+
+    /// Sends the `count` entries after `previous_end`.
+    fn send_entries(&mut self, to: u64, previous_end: u64, count: usize) {
+        let Some(leader) = self.leadership() else {
+            return;
+        };
+        let (log, committed) = (self.raft.store(), self.raft.raft_log.committed);
+        let previous = log.position(previous_end);
+        let mut request = messages::append_to_proto(leader, previous, log.position(committed));
+        if count > 0 {
+            log.visit(previous_end, |entry| {
+                messages::add_entry(&mut request, entry);
+                request.entries.len() < count
+            });
+        }
+        let is_trimmed = previous_end < log.start;
+        let Some(follower) = self.followers.of(to) else {
+            return;
+        };
+        let (session, end) = (follower.session, previous_end + count as u64);
+        if request.entries.len() < count || is_trimmed {
+            // Another shard's entry has evicted these since the library looked.
+            return self.on_unreachable(session);
+        }
+        follower.told_committed = follower.told_committed.max(committed.min(end));
+        let link = follower.link.clone();
+        let request = self.followers.request(to, Call::AppendEntries(request));
+        let sent = Sent {
+            session,
+            previous_end,
+            end,
+        };
+        self.effects.push(Effect::Append(link, request, sent));
+    }
+
+    fn send_snapshot(&mut self, to: u64) {
+        if let (Some(leader), Some(follower)) = (self.leadership(), self.followers.of(to)) {
+            let (link, vote) = (follower.link.clone(), Vote::for_leader(leader));
+            self.effects
+                .push(Effect::Snapshot(link, follower.session, vote));
+        }
+    }
+
+    /// The library sends nothing while the next entry of a follower is only on disk. It is read once a probe without entries
+    /// has shown that the follower can take it.
+    fn continue_from_disk(&mut self, follower: usize) {
+        let session = self.followers.all[follower].session;
+        let (start, end) = (self.log().start, self.log().end);
+        let Some(progress) = self.raft.mut_prs().get_mut(session.node) else {
+            return;
+        };
+        let index = progress.next_idx - 1;
+        let follower = &mut self.followers.all[follower];
+        if index >= end {
+            follower.reads = None;
+        }
+        if progress.is_paused() || follower.is_fetching || index >= end {
+            return;
+        }
+        if index < start {
+            progress.become_snapshot(start);
+            self.send_snapshot(session.node);
+        } else if progress.state == ProgressState::Probe {
+            progress.pause();
+            self.send_entries(session.node, index, 0);
+        } else {
+            follower.is_fetching = true;
+            let reads = follower.reads.take();
+            self.effects.push(Effect::Fetch(session, index, reads));
+        }
+    }
+
+    /// Takes the result of [`Effect::Fetch`]. Returns the requests with these entries, which the caller sends itself.
+    pub(crate) fn on_fetched(
+        &mut self,
+        session: Session,
+        entries: Vec<Entry>,
+        reads: FollowerReads,
+    ) -> Result<Vec<Effect>, LogError> {
+        let Some(follower) = self.followers.of_session(session) else {
+            return Ok(Vec::new());
+        };
+        (follower.is_fetching, follower.reads) = (false, Some(reads));
+        let before = self.effects.len();
+        self.raft.mut_store().fetched = entries;
+        self.raft.send_append(session.node);
+        let sent = self.send_requests();
+        self.raft.mut_store().fetched = Vec::new();
+        sent.map(|()| self.effects.split_off(before))
+    }
+
+    /// Takes the answer to [`Effect::Append`]. `None`: there is none.
+    pub(crate) fn on_appended(
+        &mut self,
+        sent: Sent,
+        answer: Option<Appended>,
+    ) -> Result<(), LogError> {
+        match answer {
+            Some(Appended::Done) => return self.on_matched(sent.session, sent.end),
+            Some(Appended::Conflict(hint)) if sent.previous_end > 0 => self.on_conflict(sent, hint),
+            Some(Appended::HigherVote(vote)) => {
+                self.yield_to(vote)?;
+                self.on_unreachable(sent.session);
+            }
+            Some(Appended::Conflict(_)) | None => self.on_unreachable(sent.session),
+        }
+        self.send_requests()
+    }
+
+    /// Takes the answer to [`Effect::Snapshot`]: the end of the snapshot, and the follower's vote. `None`: there is none.
+    pub(crate) fn on_installed(
+        &mut self,
+        session: Session,
+        answer: Option<(u64, Vote)>,
+    ) -> Result<(), LogError> {
+        match answer {
+            Some((end, vote)) if Some(vote.leader) == self.leadership() => {
+                return self.on_matched(session, end);
+            }
+            Some((_, vote)) => self.yield_to(vote)?,
+            None => {}
+        }
+        self.on_unreachable(session);
+        Ok(())
+    }
+
+    /// The follower has this leader's entries through `end` on disk.
+    fn on_matched(&mut self, session: Session, end: u64) -> Result<(), LogError> {
+        let Some(follower) = self.followers.of_session(session) else {
+            return Ok(());
+        };
+        (follower.has_answered, follower.step_back) = (true, 1);
+        let answer = Message {
+            from: session.node,
+            term: self.raft.term,
+            index: end,
+            ..Message::default()
+        };
+        let progress = self.raft.mut_prs().get_mut(session.node);
+        // The library ignores an answer that tells nothing new, also if it confirms a probe.
+        let is_probed = progress.is_some_and(|progress| {
+            let is_probed = progress.state != ProgressState::Replicate
+                && end >= progress.matched
+                && (end + 1 >= progress.next_idx && end >= progress.pending_snapshot);
+            if is_probed {
+                progress.become_replicate();
+                progress.next_idx = end + 1;
+            }
+            is_probed
+        });
+        self.step(MessageType::MsgAppendResponse, answer)?;
+        let progress = self.raft.prs().get(session.node);
+        if is_probed && progress.is_some_and(|it| it.next_idx <= self.log().end) {
+            self.raft.send_append(session.node);
+        }
+        self.send_requests()?;
+        self.announce_commit_index();
+        Ok(())
+    }
+
+    /// The follower lacks the entry before those that were sent. `hint`: it has none of this leader's after that end.
+    fn on_conflict(&mut self, sent: Sent, hint: Option<u64>) {
+        let (node, start) = (sent.session.node, self.log().start);
+        let Some(follower) = self.followers.renew(sent.session) else {
+            return;
+        };
+        let mut guess = sent.previous_end.saturating_sub(follower.step_back);
+        if sent.previous_end > start {
+            // A snapshot is the last resort.
+            guess = guess.max(start);
+        }
+        follower.has_answered = true;
+        follower.step_back = follower.step_back.saturating_mul(2);
+        if let Some(progress) = self.raft.mut_prs().get_mut(node) {
+            if progress.matched >= sent.previous_end {
+                // With asynchronous durability, a power loss takes entries that the follower has confirmed.
+                progress.matched = 0;
+            }
+            progress.become_probe();
+            let end = hint.map_or(guess, |hint| hint.min(guess));
+            progress.next_idx = progress.next_idx.max(end + 1);
+            self.raft.send_append(node);
+        }
+    }
+
+    /// Sends nothing to the follower until [`Self::probe`].
+    pub(crate) fn on_unreachable(&mut self, session: Session) {
+        let Some(follower) = self.followers.renew(session) else {
+            return;
+        };
+        let effect = Effect::ProbeLater(follower.link.clone(), follower.session);
+        self.effects.push(effect);
+        if let Some(progress) = self.raft.mut_prs().get_mut(session.node) {
+            let next = progress.next_idx;
+            progress.snapshot_failure();
+            progress.become_probe();
+            if progress.matched == 0 {
+                // Nothing is known of it, and its log is more likely whole than empty.
+                progress.next_idx = next;
+            }
+            progress.pause();
+        }
+    }
+
+    /// Asks whether the follower has the entry before its next one.
+    pub(crate) fn probe(&mut self, session: Session) -> Result<(), LogError> {
+        let (start, is_in_session) = (self.log().start, self.is_in_session(session));
+        let progress = self.raft.mut_prs().get_mut(session.node);
+        let Some(progress) = progress.filter(|_| is_in_session) else {
+            return Ok(());
+        };
+        let previous_end = (progress.next_idx - 1).max(start);
+        progress.next_idx = previous_end + 1;
+        self.send_entries(session.node, previous_end, 0);
+        self.send_requests()
+    }
+
+    /// The end of the log of the follower at `offset`, if it has all entries but not their commit index.
+    fn end_without_commit_index(&self, offset: usize) -> Option<u64> {
+        let (follower, log) = (&self.followers.all[offset], &self.raft.raft_log);
+        let progress = self.raft.prs().get(follower.session.node)?;
+        let end = progress.next_idx - 1;
+        let is_due = progress.state == ProgressState::Replicate
+            && end == log.store.end
+            && follower.told_committed < log.committed;
+        is_due.then_some(end)
+    }
+
+    /// The next entries carry the commit index. Only if none follow soon, it is sent alone.
+    pub(super) fn announce_commit_index(&mut self) {
+        let mut offsets = 0..self.followers.all.len();
+        if !self.followers.is_commit_index_scheduled
+            && offsets.any(|offset| self.end_without_commit_index(offset).is_some())
+        {
+            self.followers.is_commit_index_scheduled = true;
+            self.effects.push(Effect::CommitIndexLater);
+        }
+    }
+
+    pub(crate) fn send_commit_index(&mut self) {
+        self.followers.is_commit_index_scheduled = false;
+        for offset in 0..self.followers.all.len() {
+            if let Some(end) = self.end_without_commit_index(offset) {
+                self.send_entries(self.followers.all[offset].session.node, end, 0);
+            }
+        }
+    }
+}

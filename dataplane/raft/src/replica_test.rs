@@ -1,0 +1,241 @@
+//! One replica against the requests of scripted leaders and candidates, and a leader's writes.
+
+use std::pin::pin;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use anabranch_domain::{Bootstrap, InitialState, ReplicaId, ShardUid, Timestamp};
+use anabranch_store::entry::{EntryBuilder, Position};
+use anabranch_store::{DiskMode, FaultyStore, Store};
+use anabranch_store_rocksdb::{RocksOptions, RocksStore};
+use futures_util::FutureExt as _;
+use tokio::time::timeout;
+
+use crate::catch_up::CatchUp;
+use crate::membership::Membership;
+use crate::transport::messages::{AppendEntries, Appended, Payload, RequestVote, SentEntry};
+use crate::types::{LeaderId, Vote};
+use crate::{FollowerThrottle, Group, GroupSettings, Journal, TailCache};
+
+const OWN: u64 = 3;
+const FIRST: LeaderId = LeaderId { term: 1, node: 1 };
+
+fn journal(store: Arc<dyn Store>, shard: u128) -> Arc<Journal> {
+    let (shard, cache) = (ShardUid::from_bits(shard), TailCache::new(1 << 20));
+    let initial_state = InitialState::open(Timestamp::EPOCH);
+    Journal::new(shard, initial_state, store, Arc::new(cache))
+}
+
+/// The third of three initial members. It reaches no other.
+fn follower(store: Arc<dyn Store>) -> Group {
+    let replica = |node| ReplicaId {
+        node,
+        pod: format!("pool-{node}").parse().expect("a pod's name"),
+    };
+    let bootstrap = Bootstrap::InitialMembers([1, 2, OWN].map(replica).to_vec());
+    Group::new(journal(store, 1), GroupSettings::one_voter(OWN), bootstrap)
+}
+
+/// `count` blank entries of `leader` after `previous`, of which the log has `committed`.
+fn entries(leader: LeaderId, previous: Position, count: u64, committed: Position) -> AppendEntries {
+    let entry = |offset| SentEntry {
+        position: leader.at(previous.index + offset),
+        payload: Payload::Blank,
+    };
+    AppendEntries {
+        leader,
+        previous: Some(previous),
+        entries: (1..=count).map(entry).collect(),
+        committed: Some(committed),
+    }
+}
+
+async fn send(group: &Group, request: AppendEntries) -> Appended {
+    let answer = group.receiver().append_entries(request, None).await;
+    answer.expect("the group runs")
+}
+
+fn candidate(term: u64, node: u64, last: Position) -> RequestVote {
+    RequestVote {
+        vote: Vote::new(term, node),
+        last: Some(last),
+        is_transfer: true,
+    }
+}
+
+fn last(group: &Group) -> Option<Position> {
+    group.journal().with(|state| state.last).flatten()
+}
+
+fn stored_vote(group: &Group) -> Option<Vote> {
+    group.journal().with(|state| state.vote).flatten()
+}
+
+async fn started_on(disk: &Arc<FaultyStore>) -> Group {
+    let group = follower(disk.clone());
+    let probe = entries(FIRST, FIRST.at(0), 0, FIRST.at(0));
+    assert_eq!(send(&group, probe).await, Appended::Done);
+    group
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vote_is_granted_only_once_it_is_on_disk() {
+    let disk = FaultyStore::new();
+    let group = started_on(&disk).await;
+    disk.set(DiskMode::Blocks);
+    let mut voting = pin!(group.receiver().vote(candidate(2, 2, FIRST.at(0))));
+    assert!(
+        timeout(Duration::from_secs(1), &mut voting).await.is_err(),
+        "after a crash now, the replica would follow the leader that it has fenced"
+    );
+    disk.set(DiskMode::Normal);
+    disk.release_blocked();
+    assert!(voting.await.expect("the disk works").is_granted);
+    let after_a_crash = follower(disk);
+    let answer = send(&after_a_crash, entries(FIRST, FIRST.at(0), 1, FIRST.at(0)));
+    assert_eq!(answer.await, Appended::HigherVote(Vote::new(2, 2)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_are_confirmed_only_once_they_are_on_disk() {
+    let disk = FaultyStore::new();
+    let group = started_on(&disk).await;
+    disk.set(DiskMode::Blocks);
+    // The second request adds nothing, but confirms the same entries.
+    for _ in 0..2 {
+        let answer = send(&group, entries(FIRST, FIRST.at(0), 2, FIRST.at(0)));
+        assert!(timeout(Duration::from_secs(1), answer).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_failed_write_does_not_change_the_vote() {
+    let disk = FaultyStore::new();
+    let group = started_on(&disk).await;
+    disk.set(DiskMode::FailsBeforeWrite);
+    let answer = group.receiver().vote(candidate(2, 2, FIRST.at(0))).await;
+    assert!(answer.is_err());
+    group.journal().load().await.expect("nothing is damaged");
+    assert_eq!(stored_vote(&group), Some(Vote::for_leader(FIRST)));
+}
+
+#[tokio::test]
+async fn a_candidate_with_a_shorter_log_does_not_disturb_the_leader() {
+    let group = started_on(&FaultyStore::new()).await;
+    send(&group, entries(FIRST, FIRST.at(0), 1, FIRST.at(0))).await;
+    let answer = group.receiver().vote(candidate(2, 2, FIRST.at(0))).await;
+    assert!(!answer.expect("the group runs").is_granted);
+    assert_eq!(stored_vote(&group), Some(Vote::for_leader(FIRST)));
+}
+
+#[tokio::test]
+async fn the_entries_of_two_leaders_in_one_term_are_told_apart() {
+    let disk = FaultyStore::new();
+    let group = started_on(&disk).await;
+    let [lower, higher] = [1, 2].map(|node| LeaderId { term: 2, node });
+    let start = FIRST.at(0);
+    assert_eq!(
+        send(&group, entries(lower, start, 3, start)).await,
+        Appended::Done
+    );
+    // Also after a restart, which finds the leaders in the log.
+    let group = follower(disk.clone());
+    let answer = send(&group, entries(higher, higher.at(2), 1, start)).await;
+    assert!(matches!(answer, Appended::Conflict(Some(_))), "{answer:?}");
+    let answer = send(&group, entries(higher, lower.at(1), 1, higher.at(2))).await;
+    assert_eq!((answer, last(&group)), (Appended::Done, Some(higher.at(2))));
+    let answer = send(&group, entries(lower, lower.at(1), 3, start)).await;
+    assert_eq!(answer, Appended::HigherVote(Vote::for_leader(higher)));
+    let restarted = follower(disk);
+    restarted.journal().load().await.expect("it loads");
+    assert_eq!(last(&restarted), Some(higher.at(2)));
+}
+
+#[tokio::test]
+async fn a_message_that_starts_among_the_committed_entries_adds_the_rest() {
+    let group = started_on(&FaultyStore::new()).await;
+    send(&group, entries(FIRST, FIRST.at(0), 3, FIRST.at(3))).await;
+    let answer = send(&group, entries(FIRST, FIRST.at(1), 5, FIRST.at(3))).await;
+    assert_eq!((answer, last(&group)), (Appended::Done, Some(FIRST.at(6))));
+}
+
+#[tokio::test]
+async fn a_membership_applies_while_it_is_in_the_log() {
+    let disk = FaultyStore::new();
+    let group = started_on(&disk).await;
+    let mut request = entries(FIRST, FIRST.at(0), 1, FIRST.at(0));
+    request.entries[0].payload = Payload::Membership(Membership::without_pods(&[&[1, 2]], &[OWN]));
+    send(&group, request).await;
+    let is_voter = |group: &Group| {
+        group
+            .receiver()
+            .0
+            .replica()
+            .map(|replica| replica.look(|it| it.members().0.has_voter(OWN)))
+    };
+    assert_eq!(is_voter(&group), Some(false));
+    let group = started_on(&disk).await;
+    assert_eq!(is_voter(&group), Some(false), "also after a restart");
+    let second = LeaderId { term: 2, node: 2 };
+    send(&group, entries(second, FIRST.at(0), 1, FIRST.at(0))).await;
+    assert_eq!(is_voter(&group), Some(true));
+}
+
+#[tokio::test]
+async fn the_proposals_of_many_shards_are_one_write() {
+    let (disk, settings) = (FaultyStore::new(), GroupSettings::one_voter(OWN));
+    let mut groups = Vec::new();
+    for shard in 0..300 {
+        let journal = journal(disk.clone(), shard);
+        let group = Group::new(journal, settings.clone(), Bootstrap::SingleVoter);
+        let leader = group.start().await.expect("it leads");
+        groups.push((group, leader.entry_position));
+    }
+    disk.set(DiskMode::Blocks);
+    let (sender, mut outcomes) = tokio::sync::mpsc::unbounded_channel();
+    for (group, at) in &groups {
+        let sender = sender.clone();
+        group.propose(EntryBuilder::blank(*at), move |outcome| {
+            let _ = sender.send(outcome);
+        });
+    }
+    while disk.blocked_count() == 0 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(disk.blocked_count(), 1);
+    assert!(outcomes.is_empty());
+    disk.release_blocked();
+    for _ in &groups {
+        assert!(outcomes.recv().await.flatten().is_some());
+    }
+}
+
+#[test]
+fn entries_for_a_lagging_follower_are_read_on_a_blocking_thread() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store =
+        Arc::new(RocksStore::open(dir.path(), &RocksOptions::default()).expect("a new store"));
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().max_blocking_threads(1).build();
+    runtime.expect("a runtime").block_on(async {
+        let request = entries(FIRST, FIRST.at(0), 2, FIRST.at(0));
+        send(&follower(store.clone()), request).await;
+        let restarted = follower(store);
+        restarted.journal().load().await.expect("it loads");
+        let catch_up = CatchUp {
+            journal: restarted.journal().clone(),
+            repair: restarted.repair().clone(),
+            throttle: Arc::new(FollowerThrottle::new(None)),
+        };
+        let (release, released) = mpsc::channel::<()>();
+        let busy = tokio::task::spawn_blocking(move || released.recv().is_err());
+        let mut reading = pin!(catch_up.read(0, None));
+        assert!(
+            reading.as_mut().now_or_never().is_none(),
+            "the only blocking thread is busy"
+        );
+        drop(release);
+        assert!(busy.await.expect("no panic"));
+        assert_eq!(reading.await.expect("readable").0.len(), 3);
+    });
+}

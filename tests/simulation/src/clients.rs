@@ -12,11 +12,16 @@ use tokio::time::{Instant, timeout};
 use crate::gateway::Gateway;
 use crate::history::{Audit, AuditedShard, HighWatermark, Put, Read, RecordPosition};
 use crate::seeded_random::SeededRandom;
-use crate::shared_state::{Phase, SharedState};
+use crate::shared_state::{Phase, SharedState, Size};
 use crate::{clock, trace};
 
 /// Partition keys of each producer.
-const KEYS: usize = 4;
+const fn key_count(size: Size) -> usize {
+    match size {
+        Size::Small => 4,
+        Size::ManyShards => 100,
+    }
+}
 
 pub(crate) async fn wait_for(state: &SharedState, phase: Phase) {
     while state.phase() < phase {
@@ -33,14 +38,14 @@ pub(crate) async fn produce(
 ) {
     wait_for(&state, Phase::Load).await;
     let pause_ms_max = random.within(1..=150);
-    let mut number = 0_u64;
+    let (keys, mut number) = (key_count(state.size), 0_u64);
     while state.phase() == Phase::Load {
-        let first_key = random.below(KEYS);
+        let first_key = random.below(keys);
         // Each key at most once in a batch, so that records of one key are put sequentially.
-        let batch: Vec<_> = (0..=random.below(KEYS))
+        let batch: Vec<_> = (0..=random.below(keys))
             .map(|offset| {
                 number += 1;
-                let key = (first_key + offset) % KEYS;
+                let key = (first_key + offset) % keys;
                 (format!("{name}-key-{key}"), format!("{name}/{number}"))
             })
             .collect();

@@ -34,6 +34,8 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use crate::shared_state::Size;
+
 /// Simulates one seed. Fails and prints the violations if an invariant does not hold.
 #[derive(Debug, Parser)]
 struct Arguments {
@@ -45,6 +47,9 @@ struct Arguments {
     /// Also inject faults that may lose records
     #[arg(long)]
     all_faults: bool,
+    /// Use 200 shards, and calls of up to 100 records
+    #[arg(long)]
+    many_shards: bool,
     /// Also print logs of the simulated processes, with a filter such as `info` or `anabranch_raft=debug,anabranch=info`
     #[arg(long)]
     log: Option<String>,
@@ -82,7 +87,12 @@ fn simulate(arguments: &Arguments, disks: &Path) -> ExitCode {
     std::panic::set_hook(Box::new(|panic| {
         trace::violated("nothing panics", &panic.to_string());
     }));
-    run::run(arguments.seed, arguments.all_faults, disks);
+    let size = if arguments.many_shards {
+        Size::ManyShards
+    } else {
+        Size::Small
+    };
+    run::run(arguments.seed, size, arguments.all_faults, disks);
     let violations = trace::violations();
     let (lines, digest) = trace::take();
     if violations.is_empty() {

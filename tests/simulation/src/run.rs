@@ -19,7 +19,7 @@ use crate::faults::{Faults, OPERATOR};
 use crate::gateway::{Gateway, GatewayHost};
 use crate::pod::PodHost;
 use crate::seeded_random::SeededRandom;
-use crate::shared_state::{Phase, SharedState};
+use crate::shared_state::{Phase, SharedState, Size};
 use crate::{clients, fan_out, invariants, lease_workers, operator, trace};
 
 /// Time limit for creating the stream, without faults.
@@ -45,8 +45,8 @@ struct Simulation<'a> {
 }
 
 /// Runs the simulation of `seed`, with the files of its disks in the directory `disks`. Violations are added to the trace.
-pub(crate) fn run(seed: u64, are_all_faults_allowed: bool, disks: &Path) {
-    let mut simulation = Simulation::new(seed, are_all_faults_allowed, disks);
+pub(crate) fn run(seed: u64, size: Size, are_all_faults_allowed: bool, disks: &Path) {
+    let mut simulation = Simulation::new(seed, size, are_all_faults_allowed, disks);
     if let Err(failure) = simulation.run_phases() {
         trace::violated("recovery", &failure);
     }
@@ -73,7 +73,7 @@ pub(crate) fn run(seed: u64, are_all_faults_allowed: bool, disks: &Path) {
 }
 
 impl Simulation<'_> {
-    fn new(seed: u64, are_all_faults_allowed: bool, disks: &Path) -> Self {
+    fn new(seed: u64, size: Size, are_all_faults_allowed: bool, disks: &Path) -> Self {
         let random = SeededRandom::new(seed, "cluster");
         let latency_ms_max = *random.pick(&[2, 5, 20]);
         let mut sim = turmoil::Builder::new()
@@ -93,7 +93,7 @@ impl Simulation<'_> {
         let clock: Arc<dyn Clock> = Arc::<MachineClock>::default();
         let catalog_random = SeededRandom::new(seed, "catalog");
         let catalog = SimulatedCatalog::new(clock, catalog_random, pods.clone(), factor);
-        let state = SharedState::new(seed, catalog, pods.clone(), disks.to_owned());
+        let state = SharedState::new(seed, size, catalog, pods.clone(), disks.to_owned());
         let observer = Arc::new(LogChecker::default());
         let pod_hosts: Vec<_> = pods
             .iter()
@@ -134,7 +134,10 @@ impl Simulation<'_> {
             sim,
             state,
             faults,
-            fault_duration: random.millis(5_000..=30_000),
+            fault_duration: match size {
+                Size::Small => random.millis(5_000..=30_000),
+                Size::ManyShards => random.millis(5_000..=10_000),
+            },
         }
     }
 
@@ -285,7 +288,10 @@ fn host_operator(
     view: &Arc<CatalogView>,
     random: &SeededRandom,
 ) {
-    let shards = u32::try_from(1 + random.below(3)).expect("a small number");
+    let shards = match state.size {
+        Size::Small => u32::try_from(1 + random.below(3)).expect("a small number"),
+        Size::ManyShards => 200,
+    };
     let shards = NonZeroU32::new(shards).expect("at least one");
     let clock = Arc::<MachineClock>::default();
     let random = Arc::new(SeededRandom::new(state.seed, OPERATOR));

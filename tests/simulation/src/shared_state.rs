@@ -23,8 +23,18 @@ pub(crate) enum Phase {
     End,
 }
 
+/// The size of the stream and of its load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Size {
+    /// One to three shards.
+    Small,
+    /// Hundreds of shards, and calls that spread over dozens of them.
+    ManyShards,
+}
+
 pub(crate) struct SharedState {
     pub(crate) seed: u64,
+    pub(crate) size: Size,
     pub(crate) catalog: Arc<SimulatedCatalog>,
     pub(crate) recorder: Recorder,
     pub(crate) pods: Vec<PodName>,
@@ -41,12 +51,14 @@ pub(crate) struct SharedState {
 impl SharedState {
     pub(crate) fn new(
         seed: u64,
+        size: Size,
         catalog: Arc<SimulatedCatalog>,
         pods: Vec<PodName>,
         disks: PathBuf,
     ) -> Arc<Self> {
         Arc::new(Self {
             seed,
+            size,
             catalog,
             recorder: Recorder::default(),
             pods,

@@ -50,12 +50,7 @@ impl Expiry {
     }
 
     async fn hide(&self, group: &Group, shared: &Shared, term: u64) -> Result<(), ReadError> {
-        let retention = {
-            let all = shared.retentions.read();
-            let all = all.unwrap_or_else(PoisonError::into_inner);
-            all.get(&group.journal().shard()).copied()
-        };
-        let Some(retention) = retention else {
+        let Some(retention) = shared.retention(group.journal().shard()) else {
             return Ok(());
         };
         let horizon = shared.clock.horizon(retention);

@@ -274,10 +274,16 @@ impl ShardHandle {
         locate::has_records(self.group.journal()).await
     }
 
-    /// Trims about `entries_max` log entries whose records arrived before `before`.
-    pub async fn trim(&self, before: Timestamp, entries_max: u64) -> Result<Trimmed, ReadError> {
+    /// Trims log entries whose records arrived before `before`, and looks at about `reads_max` of them.
+    pub async fn trim(&self, before: Timestamp, reads_max: u64) -> Result<Trimmed, ReadError> {
         self.load().await?;
-        trim::trim(&self.group, before, self.expiry.hidden_end(), entries_max).await
+        let horizon = trim::Horizon {
+            before,
+            hidden_end: self.expiry.hidden_end(),
+            // `Timestamp::MAX` trims a number of entries, whatever their age.
+            is_age: before < Timestamp::MAX && self.shared.retention(self.uid()).is_some(),
+        };
+        trim::trim(&self.group, horizon, reads_max).await
     }
 
     pub async fn load(&self) -> Result<(), LogError> {

@@ -30,7 +30,7 @@ pub struct Shared {
     pub store: Arc<dyn Store>,
     pub faults: Arc<Faults>,
     /// The retention period of each shard that expires by age.
-    pub retentions: RwLock<HashMap<ShardUid, Duration>>,
+    retentions: RwLock<HashMap<ShardUid, Duration>>,
     pub(crate) batch_window: Arc<BatchWindow>,
     keys: RwLock<Arc<KeyRing>>,
     running_groups: Mutex<RunningGroups>,
@@ -51,6 +51,14 @@ impl Shared {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// `None` if the records of `shard` do not expire by age.
+    pub fn retention(&self, shard: ShardUid) -> Option<Duration> {
+        let all = self.retentions.read();
+        all.unwrap_or_else(PoisonError::into_inner)
+            .get(&shard)
+            .copied()
     }
 
     /// Registers a group that is about to start, so that it is stopped when idle.

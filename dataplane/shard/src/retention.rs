@@ -1,6 +1,7 @@
 //! Trims expired log entries in bounded rounds, and frees their disk space.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
@@ -11,9 +12,9 @@ use tracing::{debug, warn};
 
 use super::{ShardRegistry, Trimmed};
 
-/// Trimmed entries per shard and round. Each one costs a read of its header.
+/// Entries per shard and round whose header is read.
 const SHARD_ENTRIES_MAX: u64 = 4_096;
-/// Trimmed entries per round over all shards. Takes the disk a few seconds at most.
+/// The same over all shards. Takes the disk a few seconds at most.
 const ROUND_ENTRIES_MAX: u64 = 65_536;
 
 /// A shard and its trim horizon.
@@ -44,6 +45,8 @@ pub struct Sweeper {
     registry: Arc<ShardRegistry>,
     /// Logs that ended with a time in the future: when that was seen, and their end index then.
     future: Mutex<HashMap<ShardUid, (Timestamp, u64)>>,
+    /// Where the last round ran out of reads.
+    next_target: AtomicUsize,
 }
 
 impl Sweeper {
@@ -51,6 +54,7 @@ impl Sweeper {
         Self {
             registry,
             future: Mutex::default(),
+            next_target: AtomicUsize::new(0),
         }
     }
 
@@ -97,17 +101,24 @@ impl Sweeper {
 
     /// Runs one round over `targets`.
     pub async fn sweep(&self, targets: &[RetentionTarget]) -> Swept {
-        let mut swept = Swept::default();
-        for target in targets {
-            let entries_left = ROUND_ENTRIES_MAX.saturating_sub(swept.entries);
+        let (mut swept, mut reads) = (Swept::default(), 0);
+        // Otherwise busy shards at the front could take every round, and a segment is free only when all its shards are trimmed.
+        let first = self.next_target.swap(0, Ordering::Relaxed);
+        let in_turn = targets.iter().enumerate().cycle().skip(first);
+        for (offset, target) in in_turn.take(targets.len()) {
+            let entries_left = ROUND_ENTRIES_MAX.saturating_sub(reads);
             if entries_left == 0 {
                 swept.has_more = true;
+                self.next_target.store(offset, Ordering::Relaxed);
                 break;
             }
             let shard = self.registry.shard(target.shard, target.initial_state);
             let entries_max = entries_left.min(SHARD_ENTRIES_MAX);
             match shard.trim(target.horizon, entries_max).await {
-                Ok(trimmed) => swept.count(trimmed),
+                Ok(trimmed) => {
+                    reads += trimmed.reads;
+                    swept.count(trimmed);
+                }
                 // The shard was deleted during the round.
                 Err(ReadError::Gone) => {}
                 Err(error) => {

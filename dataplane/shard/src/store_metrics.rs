@@ -101,7 +101,7 @@ impl StoreMetrics {
             )?,
             expired_bytes: counter(
                 "anabranch_retention_expired_bytes_total",
-                "Bytes of expired records that were deleted",
+                "Bytes of expired records that were deleted. An estimate for busy shards",
             )?,
         })
     }

@@ -2,6 +2,11 @@
 //!
 //! The time of an entry is unknown if the entry is damaged, or if a wrong clock gave it a time after that of the newest
 //! entry. Such an entry has expired if a later one has.
+//!
+//! Hundreds of busy shards write more entries than a disk can read one by one. So a trim leaps over entries that arrived in
+//! quick succession.
+
+use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_raft::{Group, Journal};
@@ -11,25 +16,44 @@ use anabranch_store::entry::{Envelope, HEADER_LEN};
 
 use crate::locate::first_after;
 
+/// The entries of one leap: the first length that fits.
+const LEAPS: [u64; 2] = [256, 16];
+/// A trim leaps only after this many reads, so a small one counts its bytes exactly.
+const READS_BEFORE_LEAPS: u64 = 32;
+/// The longest time between the ends of a leap. A clock that went back in between would have had to land in it.
+const LEAP_TIME_MAX: Duration = Duration::from_mins(1);
+
+/// What has expired.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Horizon {
+    /// Entries older than this. One with exactly this time is never passed: replicated state names its oldest needed entry by it.
+    pub before: Timestamp,
+    /// Entries below this index, too.
+    pub hidden_end: u64,
+    /// Whether `before` is an age. Only then may a trim leap.
+    pub is_age: bool,
+}
+
 /// Result of one trim.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Trimmed {
     pub entries: u64,
+    /// Entries that a trim leaps over count with the mean size of the others.
     pub bytes: u64,
+    /// The entries that were looked at. Each takes up to three reads.
+    pub reads: u64,
     /// True if there may be more to trim.
     pub has_more: bool,
 }
 
-/// Trims applied entries older than `before`. Never passes an entry with exactly that time: replicated state names its
-/// oldest needed entry by it. Entries below `hidden_end` count as expired. The group's log must be loaded.
+/// Trims expired entries that are applied, with about `reads_max` reads. The group's log must be loaded.
 pub(crate) async fn trim(
     group: &Group,
-    before: Timestamp,
-    hidden_end: u64,
-    entries_max: u64,
+    horizon: Horizon,
+    reads_max: u64,
 ) -> Result<Trimmed, ReadError> {
     let journal = group.journal().clone();
-    let find = move || expired(&journal, before, hidden_end, entries_max);
+    let find = move || expired(&journal, horizon, reads_max);
     let (trimmed, first) = group.journal().read_blocking(find).await?;
     if trimmed.entries > 0 {
         group.trim_through(first + trimmed.entries - 1).await?;
@@ -40,17 +64,22 @@ pub(crate) async fn trim(
 /// What to trim, and the index of its first entry.
 fn expired(
     journal: &Journal,
-    before: Timestamp,
-    hidden_end: u64,
-    entries_max: u64,
+    horizon: Horizon,
+    reads_max: u64,
 ) -> Result<(Trimmed, u64), LogError> {
+    let Horizon {
+        before,
+        hidden_end,
+        is_age,
+    } = horizon;
     let visible = journal.visible().ok_or(LogError::Reloading)?;
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
     let latest = high_watermark.last_arrival.max(before);
     let known = |envelope: Option<Envelope>| envelope.map(|it| it.time).filter(|it| *it <= latest);
     let (mut trimmed, mut passed) = (Trimmed::default(), Trimmed::default());
     let (mut expired_until, mut follows_readable) = (visible.start, true);
-    for index in visible.clone() {
+    while visible.start + passed.entries < visible.end {
+        let index = visible.start + passed.entries;
         let envelope = readable(journal, index)?;
         // Raft reads the headers on both sides of the cut.
         let is_cut = follows_readable && envelope.is_some();
@@ -69,15 +98,37 @@ fn expired(
                 next.is_some()
             }
         };
-        if !is_expired || (is_cut && passed.entries >= entries_max) {
+        if !is_expired || (is_cut && passed.reads >= reads_max) {
             trimmed.has_more = is_expired;
             return Ok((trimmed, visible.start));
         }
         passed.entries += 1;
+        passed.reads += 1;
         passed.bytes += envelope.map_or(0, |it| HEADER_LEN as u64 + u64::from(it.payload_len));
         follows_readable = envelope.is_some();
+        if let Some(time) = known(envelope).filter(|_| is_age && passed.reads > READS_BEFORE_LEAPS)
+        {
+            let entries = leap(journal, (index, time), (visible.end, before))?;
+            passed.bytes += passed.bytes / passed.entries * entries;
+            passed.entries += entries;
+        }
     }
     Ok((passed, visible.start))
+}
+
+/// How many entries after the one at `index` and `time` have expired, as the last of them shows.
+fn leap(
+    journal: &Journal,
+    (index, time): (u64, Timestamp),
+    (end, before): (u64, Timestamp),
+) -> Result<u64, LogError> {
+    let expired = time..before.min(time.plus(LEAP_TIME_MAX));
+    for entries in LEAPS.into_iter().filter(|entries| index + entries < end) {
+        if readable(journal, index + entries)?.is_some_and(|it| expired.contains(&it.time)) {
+            return Ok(entries);
+        }
+    }
+    Ok(0)
 }
 
 /// The header of an entry. `None` if it is damaged or missing.

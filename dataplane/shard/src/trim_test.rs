@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use anabranch_domain::{InitialState, Timestamp};
 use anabranch_process::Clock;
@@ -75,6 +76,11 @@ impl Log {
         texts.map(|(_, it)| it.parse().expect("a time")).collect()
     }
 
+    fn expire_by_age(&self) {
+        let retention = (self.shard.uid(), Duration::from_hours(24));
+        self.registry.set_retentions([retention].into());
+    }
+
     /// Trims in rounds of two entries.
     async fn trim(&self, before: u64) {
         let before = Timestamp::from_secs(before);
@@ -129,6 +135,32 @@ async fn the_entry_that_replicated_state_needs_is_never_passed() {
     log.trim(YEAR).await;
     let left = log.read(ReadFrom::TrimHorizon).await;
     assert!(left.ends_with(&[YEAR, 200, 300]), "{left:?}");
+}
+
+#[tokio::test]
+async fn a_trim_of_a_busy_shard_reads_few_entries_and_ends_at_the_horizon() {
+    let times: Vec<u64> = (0..3_000).map(|number| 1_000 + number / 10).collect();
+    let log = Log::with(&times).await;
+    log.expire_by_age();
+    let trimmed = log.shard.trim(Timestamp::from_secs(1_277), 100).await;
+    assert!(!trimmed.expect("it trims").has_more);
+    assert_eq!(log.read(ReadFrom::TrimHorizon).await, times[2_770..]);
+}
+
+#[tokio::test]
+async fn a_trim_does_not_leap_to_the_entries_of_a_clock_that_went_back() {
+    let times = [
+        vec![YEAR; 40],
+        vec![3 * YEAR; 5],
+        vec![100; 300],
+        vec![3 * YEAR],
+    ]
+    .concat();
+    let log = Log::with(&times).await;
+    log.expire_by_age();
+    let trimmed = log.shard.trim(Timestamp::from_secs(2 * YEAR), 1_000).await;
+    assert_eq!(trimmed.expect("it trims").entries, 41);
+    assert_eq!(log.read(ReadFrom::TrimHorizon).await, times[40..]);
 }
 
 #[tokio::test]

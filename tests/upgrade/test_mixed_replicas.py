@@ -1,0 +1,104 @@
+"""Replicas of the last release and of this commit in one Raft group, in each role. They use different Raft libraries."""
+
+import shutil
+import signal
+from contextlib import suppress
+
+import grpc
+import pytest
+
+from harness.clock import needs_faketime
+from harness.kinesis import eventually
+from harness.server import binary
+from releases.archive import built, unpack
+from releases.pods import Pod, Pods, append_request, can_unshare, shard
+from releases.stored_pods import lead
+
+RELEASE = "743f1a3"
+#: In the release's archive, the first is trimmed, so a new replica needs its snapshot. The second has its whole log.
+SHARDS = (0, 4)
+
+pytestmark = [
+    pytest.mark.timeout(900),
+    needs_faketime,
+    pytest.mark.skipif(not can_unshare(), reason="this machine does not let tests create a mount namespace"),
+]
+
+
+class Group:
+    def __init__(self, pods):
+        self.pods, self.acknowledged = pods, {number: {} for number in SHARDS}
+
+    def append(self, count):
+        for number, acknowledged in self.acknowledged.items():
+            for _ in range(count):
+                label = f"{number}-{len(acknowledged)}"
+                acknowledged[label] = self.pods.append(number, label)
+
+    def lead(self, index):
+        for number in SHARDS:
+            lead(self.pods, number, index)
+
+    def check(self):
+        first, second, third = self.pods.all
+        for number, acknowledged in self.acknowledged.items():
+            eventually(lambda n=number: (it := first.state(n)) and it == second.state(n) == third.state(n), what="equal replicas")
+            ordinals = list(acknowledged.values())
+            assert ordinals == list(range(ordinals[0], first.state(number)["nextOrdinal"], 2))
+
+    def replace_disk(self, index):
+        pod = self.pods.all[index]
+        pod.kill()
+        shutil.rmtree(pod.data_dir)
+        pod.start()
+        members = [it.replica() for it in self.pods.all]
+        for number in SHARDS:
+            assert not pod.call("Create", shard=shard(number, is_joining=True)).HasField("refused")
+            change = {"shard": shard(number), "desired": members}
+            eventually(lambda it=change: self.pods.at_leader("ChangeReplicas", **it).is_done, what="three voters")
+
+
+@pytest.mark.parametrize("old", [("pool-0",), ("pool-1", "pool-2"), ("pool-0", "pool-1"), ("pool-2",)], ids="+".join)
+def test_each_release_leads_follows_catches_up_and_joins(old, tmp_path, monkeypatch):
+    released, command = str(built(RELEASE) / "bin/anabranch"), Pod.command
+    monkeypatch.setattr(Pod, "command", lambda pod: [released if it == binary() and pod.name in old else it for it in command(pod)])
+    _, clock = unpack(RELEASE, "pods", tmp_path)
+    with Pods(tmp_path, tmp_path, clock) as pods:
+        first, second, third = pods.all
+        for pod in pods.all:
+            pod.start()
+        group = Group(pods)
+        group.append(2)
+        for index in (1, 2, 0):
+            group.lead(index)
+            group.append(2)
+
+        # A new leader knows nothing of a follower that lacks many entries.
+        third.kill()
+        group.append(40)
+        group.lead(1)
+        third.start()
+        group.check()
+
+        # A leader dies with an entry that no other replica has, and comes back as a follower.
+        group.lead(0)
+        group.append(1)
+        group.check()
+        for pod in (second, third):
+            pod.process.send_signal(signal.SIGSTOP)
+        for number in SHARDS:
+            with suppress(grpc.RpcError):
+                assert not first.call("Append", seconds=0.5, **append_request(number, "lost")).HasField("appended")
+        for pod in pods.all:
+            pod.kill()
+        second.start()
+        third.start()
+        group.append(3)
+        first.start()
+        group.check()
+
+        for leader, joining in ((0, 2), (2, 0)):
+            group.lead(leader)
+            group.replace_disk(joining)
+            group.append(2)
+            group.check()

@@ -61,7 +61,11 @@ class Group:
 @pytest.mark.parametrize("old", [("pool-0",), ("pool-1", "pool-2"), ("pool-0", "pool-1"), ("pool-2",)], ids="+".join)
 def test_each_release_leads_follows_catches_up_and_joins(old, tmp_path, monkeypatch):
     released, command = str(built(RELEASE) / "bin/anabranch"), Pod.command
-    monkeypatch.setattr(Pod, "command", lambda pod: [released if it == binary() and pod.name in old else it for it in command(pod)])
+
+    def mixed_command(pod):
+        return [released if word == binary() and pod.name in old else word for word in command(pod)]
+
+    monkeypatch.setattr(Pod, "command", mixed_command)
     _, clock = unpack(RELEASE, "pods", tmp_path)
     with Pods(tmp_path, tmp_path, clock) as pods:
         first, second, third = pods.all

@@ -24,6 +24,10 @@ PROFILE = dev
 build nightly bench bench-replicated bench-pipes image dist: PROFILE = release
 export ANABRANCH_PROFILE = $(PROFILE)
 export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,release)/anabranch
+# BINARIES=FOLDER measures the binaries in that folder, and builds nothing.
+ifdef BINARIES
+bench bench-replicated: ANABRANCH_BIN = $(abspath $(BINARIES))/anabranch
+endif
 
 .PHONY: help
 help: ## Show this list
@@ -101,13 +105,18 @@ chaos: binaries ## Inject every fault under load on a real cluster and check wha
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m e2e.chaos $(ARGS)
 
 .PHONY: bench
-bench: binaries ## Compare all servers of this API on this machine (ARGS=--full for the long run)
+bench: $(if $(BINARIES),,binaries) ## Compare all servers of this API on this machine (ARGS=--full for the long run)
 	@tests/bench/run $(ARGS)
 
 .PHONY: bench-replicated
-bench-replicated: binaries ## Compare three replicas with one, NATS JetStream and Kafka on this machine (root; ARGS="--only nats,kafka")
+bench-replicated: $(if $(BINARIES),,binaries) ## Compare three replicas with one, NATS JetStream and Kafka on this machine (root; ARGS="--only nats,kafka")
 	@tools/setup/packages.sh cluster
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.replicated $(ARGS)
+
+.PHONY: bench-plot
+bench-plot: ## Draw throughput against shard count for the manual, from the last reports of bench and bench-replicated
+	@"$$(tools/setup/python.sh tests/bench/requirements.txt)/bin/python" tests/bench/comparison/shard_plot.py \
+		$(or $(ARGS),docs/images/shards.svg target/bench/report.json target/bench/replicated.json)
 
 .PHONY: bench-pipes
 bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Client Library (ARGS="--only postgres")

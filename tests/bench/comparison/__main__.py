@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import dataclasses
 import datetime
 import json
 import os
@@ -12,9 +13,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from comparison import peers, plot, workloads
+from comparison import many_shards, peers, plot, selection, workloads
 from comparison.generator import bench
 from comparison.report import markdown
+
+#: The row with four shards, which all servers have.
+BASIC = "basic"
+ROWS = (BASIC, *many_shards.ROWS)
 
 
 def main() -> int:
@@ -22,6 +27,8 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     arguments = parse()
     scale = workloads.FULL if arguments.full else workloads.QUICK
+    scale = dataclasses.replace(scale, seconds=arguments.seconds or scale.seconds)
+    selection.allow_many_connections()
     out = arguments.out or arguments.root / "target" / "bench"
     out.mkdir(parents=True, exist_ok=True)
     # Beside the report, since /tmp may be memory: what is measured must be the disk.
@@ -33,7 +40,7 @@ def main() -> int:
     plot.draw(results, out / "report.svg")
     plot.draw(results, out / "report.png")
     print(text)
-    print(f"written: {out}/report.md, report.json, report.svg, report.png", file=sys.stderr)
+    print(f"written: {out}/report.*", file=sys.stderr)
     return 0
 
 
@@ -41,9 +48,12 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tests/bench/run", description=__doc__)
     parser.add_argument("--root", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--full", action="store_true", help="longer runs, more data, every workload against every peer")
-    parser.add_argument("--only", help="servers to run, by the beginning of their names, separated by commas")
+    selection.add_flags(parser, (peer.name for peer in peers.ALL), ROWS)
     parser.add_argument("--out", type=Path, help="where the report goes (default: target/bench)")
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if unknown := [word for word in arguments.only if word not in ROWS and not named([word])]:
+        parser.error(f"no system or row is called {', '.join(unknown)}")
+    return arguments
 
 
 def measure(arguments: argparse.Namespace, scale: workloads.Scale, scratch: Path) -> dict:
@@ -51,10 +61,16 @@ def measure(arguments: argparse.Namespace, scale: workloads.Scale, scratch: Path
         "when": datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="seconds"),
         "mode": "full" if arguments.full else "quick",
         "machine": machine(),
+        "title": "Single server",
         "servers": {},
     }
+    chosen = named(arguments.only) or list(peers.ALL)
+    rows = [row for row in ROWS if row in arguments.only] or list(ROWS)
+    results["manyShards"] = many_shards.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "shards")
+    if BASIC not in rows:
+        return results
     results["disk"] = workloads.attempt("the disk", lambda: disk(scratch))
-    for number, peer in enumerate(chosen(arguments.only)):
+    for number, peer in enumerate(chosen):
         folder = scratch / f"server-{number}"
         # Those far behind are run against the whole list only when there is time for it.
         brief = not arguments.full and peer in peers.OTHERS
@@ -79,10 +95,9 @@ def one(peer: peers.Peer, folder: Path, scale: workloads.Scale, brief: bool) -> 
         return {"put-records": {"failed": f"it does not run here: {error}"}}
 
 
-def chosen(only: str | None) -> list[peers.Peer]:
-    if only is None:
-        return list(peers.ALL)
-    return [peer for peer in peers.ALL if any(peer.name.startswith(name) for name in only.split(","))]
+def named(words: list[str]) -> list[peers.Peer]:
+    """The beginning of a name is enough."""
+    return [peer for peer in peers.ALL if any(peer.name.startswith(word) for word in words)]
 
 
 def disk(folder: Path) -> dict:

@@ -13,7 +13,7 @@ class Row:
     met: bool | None
 
     def verdict(self) -> str:
-        return {True: "met", False: "**missed**", None: "not measured"}[self.met]
+        return {True: "met", False: "**missed**", None: "not judged"}[self.met]
 
 
 def rows(results: dict) -> list[Row]:

@@ -59,8 +59,14 @@ class Process:
             self._child.wait()
 
     def resident_mib(self) -> float:
+        return self._memory_mib("VmRSS:")
+
+    def peak_mib(self) -> float:
+        return self._memory_mib("VmHWM:")
+
+    def _memory_mib(self, field: str) -> float:
         for line in Path(f"/proc/{self.pid}/status").read_text().splitlines():
-            if line.startswith("VmRSS:"):
+            if line.startswith(field):
                 return int(line.split()[1]) / 1024
         return 0.0
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from comparison import aims, peers
+from comparison import aims, many_shards, peers
 
 WORKLOADS = (
     ("put-records", "PutRecords 500 × 1 KiB, 4 producers", "recordsPerSecond", "records/s"),
@@ -19,8 +19,8 @@ WORKLOADS = (
 
 
 def markdown(results: dict) -> str:
-    tables = (heading, aims_table, servers_table, latency_table, costs_table, notes)
-    parts = [make(results) for make in tables]
+    tables = (aims_table, servers_table, latency_table, costs_table, notes) if results["servers"] else ()
+    parts = [heading(results), many_shards.markdown(results["manyShards"]), *(make(results) for make in tables)]
     return "\n\n".join(part for part in parts if part) + "\n"
 
 

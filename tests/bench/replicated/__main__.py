@@ -8,42 +8,131 @@ processes on loopback, without authentication.
 from __future__ import annotations
 
 import argparse
+import json
 import os
+import signal
+import subprocess
 import sys
 import tempfile
+import time
+from collections.abc import Callable
 from pathlib import Path
 
-from bench.replicated import anabranch, kafka, nats
-from bench.replicated.work import Figure, table
-from e2e.installation import target_dir
+from botocore.exceptions import ClientError
+
+from bench.comparison import selection
+from bench.replicated import aims, anabranch, kafka, many_shards, nats, testbed
+from bench.replicated.work import ROWS, Figure, Plan, table
+from e2e.installation import CHART, target_dir
 
 SUBJECTS = (*anabranch.SUBJECTS, "nats", "kafka")
+#: The row with four shards, which all systems have.
+BASIC = "basic"
+MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
+    "overload": many_shards.overload,
+    "create": many_shards.create,
+    "shards": many_shards.puts,
+    "paced": many_shards.paced,
+    "consumers": many_shards.consumers,
+    "reshard": many_shards.reshard,
+    "memory": many_shards.memory,
+    "failover": many_shards.failover,
+}
+FULL_MEMORY_SECONDS = 1800
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    selection.add_flags(parser, SUBJECTS, (BASIC, *ROWS))
+    parser.add_argument("--full", action="store_true", help="30 minutes for the row memory")
+    parser.add_argument("--idle-shards", type=int, default=0, help="of ours at rest, with three copies; 0: none")
+    parser.add_argument("--out", type=Path, default=CHART.parents[1] / "target" / "bench", help="folder of the report")
+    parser.add_argument("--chart", type=Path, default=CHART, help="the chart that fits the binaries")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a value of the chart")
+    parser.add_argument("--keep", action="store_true", help="keep the cluster and its streams for the next run with --keep")
+    parser.add_argument("--down", action="store_true", help="only remove the cluster of --keep")
+    parser.set_defaults(seconds=10)
+    chosen = parser.parse_args()
+    if unknown := set(chosen.only) - {*SUBJECTS, BASIC, *ROWS}:
+        parser.error(f"no system or row is called {', '.join(sorted(unknown))}")
+    return chosen
 
 
 def main() -> int:
-    arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    arguments.add_argument("--only", default=",".join(SUBJECTS), help=f"some of {', '.join(SUBJECTS)}")
-    arguments.add_argument("--seconds", type=int, default=10, help="how long each measurement takes")
-    arguments.add_argument("--idle-shards", type=int, default=0, help="of ours at rest, with three copies; 0: none")
-    chosen = arguments.parse_args()
-    wanted = chosen.only.split(",")
-    if unknown := set(wanted) - set(SUBJECTS):
-        arguments.error(f"nobody is called {', '.join(sorted(unknown))}")
-    cache = Path(os.environ.get("ANABRANCH_CACHE", Path.home() / ".cache/anabranch"))
+    # A stop from outside ends as ^C does, through every `with`.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    chosen = parse()
+    if chosen.down:
+        testbed.remove_kept()
+        return 0
+    selection.allow_many_connections()
+    systems = [it for it in SUBJECTS if it in chosen.only] or SUBJECTS
+    rows = [it for it in (BASIC, *ROWS) if it in chosen.only] or [BASIC, *ROWS]
+    plan = Plan.of(rows, chosen.shards, chosen.seconds, FULL_MEMORY_SECONDS if chosen.full else 3 * chosen.seconds)
     print(f"bench: load of the machine before: {os.getloadavg()[0]:.2f}", file=sys.stderr)
-    found: dict[str, dict[str, Figure]] = {}
+    report = Report(chosen.out)
+    measure_peers(report, systems, rows, plan)
+    titles = {title for name in systems for title in anabranch.SUBJECTS.get(name, ())} if BASIC in rows else set()
+    steps = plan.steps if "anabranch" in systems else []
+    if titles or steps:
+        with testbed.testbed(chosen.chart, chosen.set, chosen.keep) as bed:
+            if titles:
+                ours, report.at_rest = anabranch.measure(bed.installation, titles, chosen.seconds, chosen.idle_shards)
+                report.basic = ours | report.basic
+            for row, shards in steps:
+                result = attempt(f"{row}, {shards} shards", MEASUREMENTS[row], bed, shards, plan)
+                report.many.setdefault("anabranch", {}).setdefault(row, {})[str(shards)] = result
+                report.write()
+    print(report.write())
+    print(f"written: {chosen.out}/replicated.md, replicated.json", file=sys.stderr)
+    return 0
+
+
+class Report:
+    """Written after each step, so that an interrupted run keeps its results."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self.basic: dict[str, dict[str, Figure]] = {}
+        self.at_rest = ""
+        #: By system, row and shard count.
+        self.many: dict[str, dict] = {}
+
+    def write(self) -> str:
+        parts = [table(self.basic, anabranch.THREE_COPIES) if self.basic else "", self.at_rest, aims.markdown(self.many)]
+        text = "\n\n".join(part for part in parts if part) + "\n"
+        self._folder.mkdir(parents=True, exist_ok=True)
+        (self._folder / "replicated.md").write_text(text)
+        results = {"title": "Three replicas", "manyShards": self.many}
+        (self._folder / "replicated.json").write_text(json.dumps(results, indent=2) + "\n")
+        return text
+
+
+def measure_peers(report: Report, systems: list[str], rows: list[str], plan: Plan) -> None:
+    cache = Path(os.environ.get("ANABRANCH_CACHE", Path.home() / ".cache/anabranch"))
     # On the disk that a build is on, and not in memory.
     target_dir().mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-replicated-") as scratch:
-        for name, peer in (("nats", nats), ("kafka", kafka)):
-            if name in wanted:
-                found[peer.TITLE] = peer.measure(cache, Path(scratch), chosen.seconds)
-        if titles := {title for name in wanted for title in anabranch.SUBJECTS.get(name, ())}:
-            ours, at_rest = anabranch.measure(titles, chosen.seconds, chosen.idle_shards)
-            found = ours | found
-            print(at_rest)
-    print(table(found, anabranch.THREE_COPIES))
-    return 0
+    for name, peer in (("nats", nats), ("kafka", kafka)):
+        if name in systems and BASIC in rows:
+            with tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-replicated-") as scratch:
+                report.basic[peer.TITLE] = peer.measure(cache, Path(scratch), plan.seconds)
+    if "kafka" in systems and set(rows) & set(kafka.RATES):
+        with tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-replicated-") as scratch:
+            report.many["Kafka"] = attempt("Kafka without fsync", kafka.measure_many, cache, Path(scratch), plan)
+    report.write()
+
+
+def attempt(what: str, measure: Callable[..., dict], *arguments: object) -> dict:
+    """A measurement that fails is a result too, and the next one runs."""
+    print(f"bench: {what}", file=sys.stderr)
+    begun = time.monotonic()
+    try:
+        return measure(*arguments)
+    except (AssertionError, RuntimeError, OSError, subprocess.TimeoutExpired, ClientError) as error:
+        print(f"bench: failed: {error}", file=sys.stderr)
+        return {"failed": str(error).partition("\n")[0]}
+    finally:
+        print(f"bench: {what}: {time.monotonic() - begun:.0f} s", file=sys.stderr)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ Every stream has four shards, AWS's limits lifted, signatures verified; the gene
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 import subprocess
@@ -13,17 +12,11 @@ import sys
 import time
 from pathlib import Path
 
+from bench.replicated.testbed import UNLIMITED, VALUES
 from bench.replicated.work import GROUPS, MANY, ONE, PACE, PACED, SATURATED, Figure
-from e2e.installation import Installation, install
-from harness.cluster import Cluster
+from e2e.installation import Installation, make_namespace, release
 from harness.server import binary
 
-UNLIMITED = {
-    "writeBytesPerSecond": "Unlimited",
-    "writeRecordsPerSecond": "Unlimited",
-    "readBytesPerSecond": "Unlimited",
-    "readCallsPerSecond": "Unlimited",
-}
 THREE_COPIES = "Anabranch, three copies"
 WITHOUT_TLS = "Anabranch, three copies, no TLS between pods"
 STREAMS = {
@@ -43,16 +36,10 @@ WORK = {
 
 
 def load(installation: Installation, stream: str, *work: str, seconds: int) -> Figure:
-    secret = installation.get("secret", "anabranch-credentials")["data"]
-    address = installation.get("service", "anabranch")["spec"]["clusterIP"]
-    env = {
-        **os.environ,
-        "AWS_ACCESS_KEY_ID": base64.b64decode(secret["accessKeyId"]).decode(),
-        "AWS_SECRET_ACCESS_KEY": base64.b64decode(secret["secretAccessKey"]).decode(),
-        "AWS_REGION": "us-east-1",
-    }
+    url, access_key, secret_key = installation.access()
+    env = {**os.environ, "AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
     command = [f"{binary()}-bench", *work, "--output", "json", "--stream", stream]
-    command += ["--endpoint-url", f"http://{address}", "--duration", f"{seconds}s", "--keep"]
+    command += ["--endpoint-url", url, "--duration", f"{seconds}s", "--keep"]
     done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=120)
     if not done.stdout.strip():
         raise RuntimeError(done.stderr)
@@ -74,9 +61,8 @@ def processor_seconds(stream: str) -> float:
 
 def idle(installation: Installation, shards: int, seconds: int) -> float:
     """Processors that three pods with three copies of so many shards use when nobody puts, as a share of one."""
-    installation.apply(
-        "DataStream", "idle", {"shards": shards, "replication": {"factor": 3}, "podTemplate": {"shardsPerPod": shards}}
-    )
+    spec = {"shards": shards, "replication": {"factor": 3}, "podTemplate": {"shardsPerPod": shards}, "deletionPolicy": "Delete"}
+    installation.apply("DataStream", "idle", spec)
     installation.kubectl("wait", "--for=condition=Ready", "--timeout=600s", "datastream/idle")
     time.sleep(30)
     before = processor_seconds("idle")
@@ -84,26 +70,24 @@ def idle(installation: Installation, shards: int, seconds: int) -> float:
     return (processor_seconds("idle") - before) / seconds
 
 
-def measure(titles: set[str], seconds: int, idle_shards: int) -> tuple[dict[str, dict[str, Figure]], str]:
+def measure(
+    installed: Installation, titles: set[str], seconds: int, idle_shards: int
+) -> tuple[dict[str, dict[str, Figure]], str]:
     """Figures of each kind of stream, and a sentence on those at rest, if there are to be some."""
-    cluster = Cluster.made()
     found: dict[str, dict[str, Figure]] = {title: {} for title in STREAMS if title in titles}
-    try:
-        installations = dict.fromkeys(STREAMS, install(cluster, "anabranch"))
-        if WITHOUT_TLS in titles:
-            installations[WITHOUT_TLS] = install(cluster, "plain", "--set", "internalTls.managed=false")
-        for number, title in enumerate(found):
-            name, installation = f"bench-{number}", installations[title]
-            installation.stream(name, GROUPS, shardLimits=UNLIMITED, **STREAMS[title])
-            for work, flags in WORK.items():
-                found[title][work] = load(installation, name, *flags, seconds=seconds)
-                print(f"bench: {title}, {work}: {found[title][work]}", file=sys.stderr)
-            installation.kubectl("patch", "datastream", name, "--type=merge", "--patch", '{"spec": {"deletionPolicy": "Delete"}}')
-            installation.kubectl("delete", "datastream", name, "--wait=true", "--timeout=120s")
-        at_rest = ""
-        if idle_shards:
-            share = idle(installations[THREE_COPIES], idle_shards, 60)
-            at_rest = f"{idle_shards} shards with three copies on three pods, at rest: {100 * share:.1f} % of a processor\n"
-    finally:
-        Cluster.end()
+    installations = dict.fromkeys(STREAMS, installed)
+    if WITHOUT_TLS in titles:
+        make_namespace(installed.cluster, "plain")
+        installations[WITHOUT_TLS] = release(installed.cluster, "plain", "--set", f"{VALUES},internalTls.managed=false")
+    for number, title in enumerate(found):
+        name, installation = f"bench-{number}", installations[title]
+        installation.stream(name, GROUPS, shardLimits=UNLIMITED, deletionPolicy="Delete", **STREAMS[title])
+        for work, flags in WORK.items():
+            found[title][work] = load(installation, name, *flags, seconds=seconds)
+            print(f"bench: {title}, {work}: {found[title][work]}", file=sys.stderr)
+        installation.kubectl("delete", "datastream", name, "--wait=true", "--timeout=120s")
+    at_rest = ""
+    if idle_shards:
+        share = idle(installed, idle_shards, 60)
+        at_rest = f"{idle_shards} shards with three copies on three pods, at rest: {100 * share:.1f} % of a processor\n"
     return found, at_rest

@@ -1,4 +1,4 @@
-"""Three servers of Kafka on loopback, every batch synced before it is acknowledged, from the jars that their registry has."""
+"""Three servers of Kafka on loopback, from the jars that their registry has: with an fsync for each batch, and without."""
 
 from __future__ import annotations
 
@@ -8,10 +8,13 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.replicated.work import GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure
+from bench.replicated.usage import Usage, describe
+from bench.replicated.work import BATCH, GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
 
 LOAD = Path(__file__).resolve().parent / "load-kafka"
 VERSION = re.search(r"<kafka.version>(.*)</kafka.version>", (LOAD / "pom.xml").read_text()).group(1)
@@ -22,6 +25,10 @@ TOPIC = "bench"
 SERVER_MEMORY = "-Xmx512m"
 #: Longer than the others': its compiler works while it runs.
 WARM_UP_SECONDS = 5
+#: Of new servers and a new client, before the first measurement with many partitions.
+FIRST_WARM_UP_SECONDS = 20
+#: The rows that Kafka has too, with their records a second. 0: as many as are taken.
+RATES = {"shards": 0, "paced": PACE}
 
 
 def install(cache: Path) -> str:
@@ -59,13 +66,17 @@ class Servers:
     def __init__(self, class_path: str, scratch: Path, running: contextlib.ExitStack):
         self._java = ["java", "-cp", class_path]
         ports, controllers = [free_port() for _ in range(3)], [free_port() for _ in range(3)]
-        for number, port in enumerate(ports):
+
+        def start(number: int) -> Process:
             folder = scratch / f"kafka-{number}"
             folder.mkdir(parents=True)
-            (folder / "server.properties").write_text(settings(number, port, controllers, folder / "data"))
+            (folder / "server.properties").write_text(settings(number, ports[number], controllers, folder / "data"))
             self.run("kafka.tools.StorageTool", "format", "-t", "AnabranchBenchmarkAAAA", "-c", folder / "server.properties")
             command = ["java", SERVER_MEMORY, "-cp", class_path, "kafka.Kafka", str(folder / "server.properties")]
-            running.enter_context(Process(command, controllers[number], folder / "server.log"))
+            return running.enter_context(Process(command, controllers[number], folder / "server.log"))
+
+        with ThreadPoolExecutor(3) as pool:
+            self.pids = {f"broker-{number}": server.pid for number, server in enumerate(pool.map(start, range(3)))}
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
     def run(self, main: str | Path, *arguments: object, timeout: int = 120) -> str:
@@ -112,4 +123,32 @@ def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
         for name, work in measurements.items():
             found[name] = work()
             print(f"bench: Kafka, {name}: {found[name]}", file=sys.stderr)
+    return found
+
+
+def measure_many(cache: Path, scratch: Path, plan: Plan) -> dict[str, dict[str, dict]]:
+    """Without fsync, which is Kafka's default. One client process runs all steps, so that its code is compiled only once."""
+    class_path = install(cache)
+    found: dict[str, dict[str, dict]] = {}
+    steps = [step for step in plan.steps if step[0] in RATES]
+    with contextlib.ExitStack() as running:
+        servers = Servers(class_path, scratch, running)
+        command = ["java", "-cp", class_path, str(LOAD / "Keyed.java"), servers.addresses, str(RECORD_BYTES), str(BATCH)]
+        log = running.enter_context((scratch / "client.log").open("w"))
+        client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
+        running.enter_context(client)
+        running.callback(client.kill)
+        deadline = threading.Timer(len(steps) * (plan.seconds + 180), client.kill)
+        deadline.start()
+        running.callback(deadline.cancel)
+        for number, (row, partitions) in enumerate(steps):
+            warm_up = WARM_UP_SECONDS if number else FIRST_WARM_UP_SECONDS
+            with Usage(servers.pids | {"client": client.pid}) as usage:
+                print(partitions, RATES[row], warm_up, plan.seconds, file=client.stdin, flush=True)
+                line = next((line for line in client.stdout if line.startswith("{")), None)
+            if line is None:
+                raise RuntimeError(f"the client of Kafka ended: {(scratch / 'client.log').read_text()[-2000:]}")
+            report = json.loads(line) | {"processes": usage.of_last(plan.seconds)}
+            found.setdefault(row, {})[str(partitions)] = report
+            print(f"bench: Kafka, {row}, {partitions} partitions: {describe(report)}", file=sys.stderr)
     return found

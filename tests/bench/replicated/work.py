@@ -11,12 +11,43 @@ RECORD_BYTES = 1024
 #: Shards of a stream, streams of JetStream, partitions of a topic: as many groups of three replicas.
 GROUPS = 4
 PACE = 20_000
+#: Records of one call.
+BATCH = 500
 
 SATURATED = "as many as are taken: 4 producers, 500 records of each under way"
 PACED = f"{PACE:,} records/s from 4 producers"
 ONE = "one at a time"
 MANY = "32 at a time"
 WORK = (SATURATED, PACED, ONE, MANY)
+
+
+#: The rows with many shards, and the shard counts that their aims name. Rows that can share a stream follow each other.
+ROWS = {
+    "create": (800,),
+    "shards": (4, 80, 800),
+    "paced": (80,),
+    "consumers": (800,),
+    "reshard": (800,),
+    "memory": (1000,),
+    "failover": (1000,),
+    "overload": (80,),
+}
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The measurements with many shards of one run."""
+
+    #: Each is a row and a shard count.
+    steps: list[tuple[str, int]]
+    seconds: int
+    memory_seconds: int
+
+    @classmethod
+    def of(cls, rows: list[str], shards: list[int] | None, seconds: int, memory_seconds: int) -> Plan:
+        steps = [(row, count) for row, usual in ROWS.items() if row in rows for count in shards or usual]
+        # An overload comes last, because it leaves the gateway with more memory than other loads do.
+        return cls(sorted(steps, key=lambda step: (step[0] == "overload", step[1])), seconds, memory_seconds)
 
 
 @dataclass(frozen=True)

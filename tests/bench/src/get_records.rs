@@ -119,6 +119,7 @@ pub(crate) fn run(args: &GetRecordsArgs) -> Result<Outcome, Failure> {
     args.run.print(&Report {
         settings,
         measured: measured?,
+        consumers: None,
     })
 }
 
@@ -131,13 +132,14 @@ fn fill(args: &GetRecordsArgs, target: &Target) -> Result<(), Failure> {
         producers: 4,
         batch: Some(FILL_BATCH_RECORDS),
         rate: None,
+        has_sdk_headers: true,
     };
     let calls = args
         .fill
         .div_ceil(FILL_BATCH_RECORDS * args.run.record_size.max(1));
-    let written = writes
-        .measure(target, &Window::of_requests(calls, Duration::from_mins(10)))?
-        .tally;
+    let prepared = writes.prepare(target.codec);
+    let window = Window::of_requests(calls, Duration::from_mins(10));
+    let written = writes.measure(target, &prepared, &window)?.tally;
     match written.errors.first_key_value() {
         None => Ok(()),
         Some((kind, count)) => Err(Failure::Other(anyhow::anyhow!(

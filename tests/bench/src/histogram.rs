@@ -1,7 +1,13 @@
 //! A histogram of latencies in nanoseconds, accurate to two significant digits.
 
+use std::time::Duration;
+
 /// Longer latencies count as this: 37 minutes.
 const NANOS_MAX: u64 = 1 << 41;
+
+pub(crate) fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Histogram(hdrhistogram::Histogram<u64>);

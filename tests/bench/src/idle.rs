@@ -95,7 +95,11 @@ pub(crate) fn run(args: &IdleArgs) -> Result<Outcome, Failure> {
         client,
         server,
     };
-    args.run.print(&Report { settings, measured })
+    args.run.print(&Report {
+        settings,
+        measured,
+        consumers: None,
+    })
 }
 
 fn stream_name(name: &str, stream: u64) -> String {

@@ -8,6 +8,8 @@
 // clap prints these doc comments as `--help`, and a terminal does not render backticks.
 #![allow(clippy::doc_markdown)]
 
+mod calls;
+mod consumers;
 mod disk;
 mod fixture;
 mod get_records;
@@ -54,6 +56,7 @@ Examples:
   anabranch-bench put-records                          4 producers, 500 records of 1 KiB per call, 10 s
   anabranch-bench put-record --producers 32 --codec cbor
   anabranch-bench put-records --rate 20000             20,000 records per second, even if the server is slower
+  anabranch-bench put-records --consumers poll         with a consumer for each shard, and their lag
   anabranch-bench get-records --fill 256MiB            4 consumers read 256 MiB repeatedly
   anabranch-bench subscribe --consumers 20             latency from put to delivery with enhanced fan-out
   anabranch-bench update-item --clients 32             conditional updates of lease tables

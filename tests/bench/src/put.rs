@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use anabranch_client::command::{Failure, Outcome};
 use anabranch_wire::shapes::{PutRecordInput, PutRecordsInput};
@@ -12,6 +13,8 @@ use clap::Args;
 use serde_json::json;
 
 use super::RunArgs;
+use crate::calls::{Calls, SdkHeaders};
+use crate::consumers::{Consumers, Delivery};
 use crate::fixture::{create_stream, delete_stream};
 use crate::http1::Connection;
 use crate::payload::Payload;
@@ -21,12 +24,9 @@ use crate::request::{Prepared, Target};
 use crate::response::{error_codes, error_type, failed_record_count};
 use crate::window::{ERROR_BACKOFF, Measured, Tally, Window, run_workers};
 
-/// Number of prepared request bodies per producer, sent in turn, so that consecutive calls differ.
-const LARGE_BODIES: usize = 8;
-const SMALL_BODIES: usize = 64;
-
-/// A request body above this size counts as large.
-const LARGE_BYTES: u64 = 64 << 10;
+/// Data of the prepared bodies of one batch size, unless the producers need more. A fixed rate has many batch sizes.
+const PREPARED_BYTES: u64 = 64 << 20;
+const PREPARED_BYTES_AT_RATE: u64 = 8 << 20;
 
 /// Write batches of records with PutRecords
 #[derive(Debug, Args)]
@@ -50,6 +50,19 @@ pub(crate) struct PutRecordsArgs {
     #[arg(long, value_name = "CALLS")]
     count: Option<u64>,
 
+    /// Stop before --duration when the standard input ends, for load during another operation
+    #[arg(long)]
+    until_eof: bool,
+
+    /// Read each shard beside the puts, with a connection of its own, and report the lag: the age of the oldest record
+    /// in each response [default: no consumers]
+    #[arg(long, value_name = "HOW", conflicts_with_all = ["count", "until_eof"])]
+    consumers: Option<Delivery>,
+
+    /// Do not send amz-sdk-invocation-id and amz-sdk-request, by which a server recognizes the retries of an AWS SDK
+    #[arg(long)]
+    no_sdk_headers: bool,
+
     #[command(flatten)]
     run: RunArgs,
 }
@@ -65,8 +78,20 @@ pub(crate) struct PutRecordArgs {
     #[arg(long, value_name = "CALLS")]
     count: Option<u64>,
 
+    /// Do not send amz-sdk-invocation-id and amz-sdk-request, by which a server recognizes the retries of an AWS SDK
+    #[arg(long)]
+    no_sdk_headers: bool,
+
     #[command(flatten)]
     run: RunArgs,
+}
+
+/// What ends a run besides its duration, and what reads during it.
+#[derive(Debug, Clone, Copy, Default)]
+struct Extent {
+    count: Option<u64>,
+    until_eof: bool,
+    consumers: Option<Delivery>,
 }
 
 /// The parameters of a write load.
@@ -79,20 +104,7 @@ pub(crate) struct Writes<'a> {
     pub batch: Option<u64>,
     /// Records per second of all producers. `None` writes as fast as possible.
     pub rate: Option<u32>,
-}
-
-/// Prepared requests of one batch size, sent in turn.
-struct Calls {
-    records: u64,
-    bodies: Vec<Prepared>,
-    turn: usize,
-}
-
-impl Calls {
-    fn next(&mut self, target: &Target) -> (&[u8], &[u8]) {
-        self.turn = (self.turn + 1) % self.bodies.len();
-        self.bodies[self.turn].bytes(target)
-    }
+    pub has_sdk_headers: bool,
 }
 
 pub(crate) fn put_records(args: &PutRecordsArgs) -> Result<Outcome, Failure> {
@@ -103,8 +115,14 @@ pub(crate) fn put_records(args: &PutRecordsArgs) -> Result<Outcome, Failure> {
         producers: args.producers,
         batch: Some(args.batch),
         rate: args.rate,
+        has_sdk_headers: !args.no_sdk_headers,
     };
-    writes.report("put-records", args.count)
+    let extent = Extent {
+        count: args.count,
+        until_eof: args.until_eof,
+        consumers: args.consumers,
+    };
+    writes.report("put-records", extent)
 }
 
 pub(crate) fn put_record(args: &PutRecordArgs) -> Result<Outcome, Failure> {
@@ -115,20 +133,22 @@ pub(crate) fn put_record(args: &PutRecordArgs) -> Result<Outcome, Failure> {
         producers: args.producers,
         batch: None,
         rate: None,
+        has_sdk_headers: !args.no_sdk_headers,
     };
-    writes.report("put-record", args.count)
+    let extent = Extent {
+        count: args.count,
+        ..Extent::default()
+    };
+    writes.report("put-record", extent)
 }
 
 impl Writes<'_> {
-    fn report(&self, workload: &str, count: Option<u64>) -> Result<Outcome, Failure> {
+    fn report(&self, workload: &str, extent: Extent) -> Result<Outcome, Failure> {
         let target = self.run.target()?;
         create_stream(self.run)?;
-        let window = match count {
-            Some(count) => Window::of_requests(count, Duration::from_hours(1)),
-            None => Window::of_time(self.run.warmup, self.run.duration),
-        };
-        let measured = self.measure(&target, &window);
+        let measured = self.measure_with_consumers(&target, extent);
         delete_stream(self.run)?;
+        let (measured, consumers) = measured?;
         let settings = vec![
             ("workload", json!(workload)),
             ("endpoint", json!(target.endpoint.to_string())),
@@ -138,10 +158,39 @@ impl Writes<'_> {
             ("rate", json!(self.rate)),
             ("recordBytes", json!(self.run.record_size)),
             ("shards", json!(self.run.shards)),
+            ("sdkHeaders", json!(self.has_sdk_headers)),
         ];
         self.run.print(&Report {
             settings,
-            measured: measured?,
+            measured,
+            consumers,
+        })
+    }
+
+    fn measure_with_consumers(
+        &self,
+        target: &Target,
+        extent: Extent,
+    ) -> Result<(Measured, Option<Tally>), Failure> {
+        let calls = self.prepare(target.codec);
+        let connect = |delivery| Consumers::connect(self.run, target, delivery);
+        let consumers = extent.consumers.map(connect).transpose()?;
+        let window = Arc::new(match extent.count {
+            Some(count) => Window::of_requests(count, Duration::from_hours(1)),
+            None => Window::of_time(self.run.warmup, self.run.duration),
+        });
+        if extent.until_eof {
+            let window = Arc::clone(&window);
+            // Not joined: the input may stay open for longer than the run.
+            thread::spawn(move || {
+                let _ = io::copy(&mut io::stdin(), &mut io::sink());
+                window.stop();
+            });
+        }
+        thread::scope(|scope| {
+            let writing = scope.spawn(|| self.measure(target, &calls, &window));
+            let read = consumers.map(|it| it.read(target, self.run.record_size, &window));
+            Ok((writing.join().expect("producers do not panic")?, read))
         })
     }
 
@@ -149,6 +198,7 @@ impl Writes<'_> {
     pub(crate) fn measure<'a>(
         &'a self,
         target: &'a Target,
+        calls: &'a [Calls],
         window: &'a Window,
     ) -> Result<Measured, Failure> {
         let queue = self.rate.map(RecordQueue::new).map(Arc::new);
@@ -157,8 +207,8 @@ impl Writes<'_> {
             self.run.threads,
             self.producers,
             self.run.server_pid,
-            move |producer, tally| {
-                let (calls, queue) = (self.prepare_calls(producer, target.codec), queue.clone());
+            move |_, tally| {
+                let queue = queue.clone();
                 Box::pin(async move {
                     let queue = queue.as_deref();
                     self.produce(target, calls, queue, window, &tally).await;
@@ -168,13 +218,16 @@ impl Writes<'_> {
     }
 
     /// Prepares the requests for each batch size, in ascending order.
-    fn prepare_calls(&self, producer: usize, codec: Codec) -> Vec<Calls> {
-        let mut payload = Payload::new(producer, self.run.record_size);
+    pub(crate) fn prepare(&self, codec: Codec) -> Vec<Calls> {
+        let mut payload = Payload::new(0, self.run.record_size);
         let batch = self.batch.unwrap_or(1);
-        let sizes = self.rate.map_or(vec![batch], |_| RecordQueue::sizes(batch));
-        let mut calls = |records| {
-            let is_large = self.run.record_size * records > LARGE_BYTES;
-            let count = if is_large { LARGE_BODIES } else { SMALL_BODIES };
+        let (sizes, bytes) = match self.rate {
+            Some(_) => (RecordQueue::sizes(batch), PREPARED_BYTES_AT_RATE),
+            None => (vec![batch], PREPARED_BYTES),
+        };
+        let keys_max = bytes / self.run.record_size.max(1);
+        let calls = |records| {
+            let count = Calls::bodies_for(self.run.shards, self.producers, records, keys_max);
             let body = |_| match self.batch {
                 Some(_) => Prepared::new(
                     Action::PutRecords,
@@ -182,13 +235,9 @@ impl Writes<'_> {
                 ),
                 None => Prepared::new(Action::PutRecord, self.single_body(&mut payload, codec)),
             };
-            Calls {
-                records,
-                bodies: (0..count).map(body).collect(),
-                turn: 0,
-            }
+            Calls::new(records, (0..count).map(body))
         };
-        sizes.into_iter().map(&mut calls).collect()
+        sizes.into_iter().map(calls).collect()
     }
 
     fn batch_body(&self, payload: &mut Payload, batch: u64, codec: Codec) -> Bytes {
@@ -219,12 +268,13 @@ impl Writes<'_> {
     async fn produce(
         &self,
         target: &Target,
-        mut calls: Vec<Calls>,
+        calls: &[Calls],
         queue: Option<&RecordQueue>,
         window: &Window,
         tally: &RefCell<Tally>,
     ) {
-        let mut connection = None;
+        let (mut connection, mut head) = (None, Vec::new());
+        let mut sdk_headers = self.has_sdk_headers.then(SdkHeaders::random);
         let sizes: Vec<u64> = calls.iter().map(|call| call.records).collect();
         while window.take() {
             let mut open = match connection.take() {
@@ -244,8 +294,11 @@ impl Writes<'_> {
             };
             let size_index = batch.as_ref().map_or(0, |batch| batch.size_index);
             let started = [Instant::now()];
-            let (head, body) = calls[size_index].next(target);
-            let result = open.exchange(head, body).await;
+            let body = calls[size_index].next(target, &mut head);
+            if let Some(headers) = &mut sdk_headers {
+                headers.add_to(&mut head);
+            }
+            let result = open.exchange(&head, &body).await;
             let ended = Instant::now();
             let due = batch.as_ref().map_or(&started[..], |batch| &batch.due);
             let mut tally = tally.borrow_mut();
@@ -264,6 +317,9 @@ impl Writes<'_> {
                     let kind = error_type(target.codec, response.body)
                         .map_or_else(|| format!("HTTP {}", response.status), str::to_owned);
                     tally.error(&kind, 1);
+                    if window.counts(ended) {
+                        tally.rejected += sizes[size_index];
+                    }
                 }
             }
             connection = Some(open);
@@ -285,6 +341,7 @@ impl Writes<'_> {
         };
         let written = sent.saturating_sub(failed);
         tally.batch_success(due, ended, written, written * self.run.record_size);
+        tally.rejected += failed;
         if failed > 0 {
             for kind in error_codes(codec, body) {
                 tally.error(&kind, 1);

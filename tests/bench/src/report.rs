@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::histogram::Histogram;
 use crate::process::Usage;
-use crate::window::Measured;
+use crate::window::{Measured, Tally};
 
 /// The results of a run.
 #[derive(Debug)]
@@ -13,11 +13,14 @@ pub(crate) struct Report {
     /// Name and value of the workload and of its settings.
     pub settings: Vec<(&'static str, Value)>,
     pub measured: Measured,
+    /// What consumers read beside the workload. The latencies are their lags.
+    pub consumers: Option<Tally>,
 }
 
 impl Report {
     pub(crate) fn has_errors(&self) -> bool {
-        !self.measured.tally.errors.is_empty() || self.measured.tally.latencies.count() == 0
+        let failed = |tally: &Tally| !tally.errors.is_empty() || tally.latencies.count() == 0;
+        failed(&self.measured.tally) || self.consumers.as_ref().is_some_and(failed)
     }
 
     pub(crate) fn as_json(&self) -> Value {
@@ -39,6 +42,7 @@ impl Report {
             "bytes": tally.bytes,
             "requestsPerSecond": round(per(tally.requests, *seconds)),
             "recordsPerSecond": round(per(tally.records, *seconds)),
+            "offeredRecordsPerSecond": round(per(tally.records + tally.rejected, *seconds)),
             "megabytesPerSecond": round(per(tally.bytes, *seconds) / 1e6),
             "latencyMs": latency_json(&tally.latencies),
             "errors": tally.errors,
@@ -47,6 +51,14 @@ impl Report {
         });
         if let Value::Object(more) = more {
             map.extend(more);
+        }
+        if let Some(read) = &self.consumers {
+            let consumers = json!({
+                "recordsPerSecond": round(per(read.records, *seconds)),
+                "lagMs": latency_json(&read.latencies),
+                "errors": read.errors,
+            });
+            map.insert("consumers".to_owned(), consumers);
         }
         Value::Object(map)
     }
@@ -94,6 +106,13 @@ impl Report {
         }
         for (kind, count) in &tally.errors {
             row("error", format!("{} × {kind}", group_digits(*count)));
+        }
+        if let Some(read) = &self.consumers {
+            row("read", format!("{:.0}/s", per(read.records, *seconds)));
+            row("lag", latency_text(&read.latencies));
+            for (kind, count) in &read.errors {
+                row("read error", format!("{} × {kind}", group_digits(*count)));
+            }
         }
         align_columns(&rows)
     }
@@ -166,7 +185,6 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::window::Tally;
 
     fn report() -> Report {
         let mut tally = Tally::default();
@@ -192,6 +210,7 @@ mod tests {
                 client,
                 server: None,
             },
+            consumers: None,
         }
     }
 

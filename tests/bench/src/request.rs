@@ -61,6 +61,10 @@ impl Prepared {
         }
         (&self.head, &self.body)
     }
+
+    pub(crate) fn body(&self) -> Bytes {
+        self.body.clone()
+    }
 }
 
 fn kinesis_target(action: Action) -> String {

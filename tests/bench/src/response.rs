@@ -3,6 +3,8 @@
 //! Searches for the names of the members. JSON responses contain data as base64, without quotation marks. In CBOR,
 //! random data could contain a name by chance, about once in 2^96 bytes.
 
+use std::time::Duration;
+
 use anabranch_wire::Codec;
 use memchr::memmem;
 
@@ -67,6 +69,25 @@ pub(crate) fn record_count(codec: Codec, body: &[u8], record_bytes: u64) -> u64 
         }
         at += distance;
         count += 1;
+    }
+}
+
+/// `ApproximateArrivalTimestamp` of the first record in a `GetRecords` response, since the Unix epoch.
+pub(crate) fn first_arrival(codec: Codec, body: &[u8]) -> Option<Duration> {
+    let name = name_bytes(codec, "ApproximateArrivalTimestamp");
+    let after = &body[memmem::find(body, &name)? + name.len()..];
+    match codec {
+        Codec::Json => {
+            let number = without_colon(after);
+            let number = &number[..memchr::memchr2(b',', b'}', number)?];
+            let seconds = std::str::from_utf8(number).ok()?.trim().parse().ok()?;
+            Duration::try_from_secs_f64(seconds).ok()
+        }
+        // The tag of a time, and milliseconds in eight bytes.
+        Codec::Cbor => {
+            let millis = after.strip_prefix(&[0xC1, 0x1B])?.first_chunk()?;
+            Some(Duration::from_millis(u64::from_be_bytes(*millis)))
+        }
     }
 }
 
@@ -202,6 +223,22 @@ mod tests {
                 let none = anabranch_wire::encode(codec, &GetRecordsOutput::default());
                 assert_eq!(record_count(codec, &none, 1024), 0);
             }
+        }
+    }
+
+    #[test]
+    fn the_arrival_of_the_first_record_is_found_in_both_codecs() {
+        let record = |millis| Record {
+            approximate_arrival_timestamp: Some(anabranch_wire::Timestamp::from_millis(millis)),
+            ..Record::default()
+        };
+        let response = GetRecordsOutput {
+            records: vec![record(1_800_000_000_250), record(1_800_000_007_000)],
+            ..GetRecordsOutput::default()
+        };
+        for codec in CODECS {
+            let found = first_arrival(codec, &anabranch_wire::encode(codec, &response));
+            assert_eq!(found, Some(Duration::from_millis(1_800_000_000_250)));
         }
     }
 

@@ -15,7 +15,7 @@ use tokio::task::LocalSet;
 
 use super::RunArgs;
 use crate::fixture::{create_stream, delete_stream};
-use crate::histogram::Histogram;
+use crate::histogram::{Histogram, nanos};
 use crate::process::UsageMeter;
 use crate::report::Report;
 use crate::window::{Measured, Tally};
@@ -77,7 +77,11 @@ pub(crate) fn run(args: &SubscribeArgs) -> Result<Outcome, Failure> {
         ),
         ("recordBytes", json!(args.run.record_size)),
     ];
-    args.run.print(&Report { settings, measured })
+    args.run.print(&Report {
+        settings,
+        measured,
+        consumers: None,
+    })
 }
 
 /// State that the producer and the consumers share. All run on one thread.
@@ -209,10 +213,6 @@ fn put_time(record: &Record) -> Option<Duration> {
     u64::from_str_radix(digits, 16)
         .ok()
         .map(Duration::from_nanos)
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -71,6 +71,7 @@ pub(crate) fn run(args: &UpdateItemArgs) -> Result<Outcome, Failure> {
     args.run.print(&Report {
         settings,
         measured: measured?,
+        consumers: None,
     })
 }
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anabranch_client::command::Failure;
 use tokio::task::LocalSet;
 
-use crate::histogram::Histogram;
+use crate::histogram::{Histogram, nanos};
 use crate::process::{Usage, UsageMeter};
 
 /// How long a worker may continue after the end of the window, so that a server that no longer responds cannot block
@@ -69,6 +69,11 @@ impl Window {
                 .is_ok()
     }
 
+    /// Lets no further request start. Those in flight still count.
+    pub(crate) fn stop(&self) {
+        self.left.store(0, Ordering::Relaxed);
+    }
+
     /// Whether a request that ended at this time counts.
     pub(crate) fn counts(&self, at: Instant) -> bool {
         at >= self.counts_from && at <= self.ends
@@ -85,6 +90,8 @@ pub(crate) struct Tally {
     pub latencies: Histogram,
     pub requests: u64,
     pub records: u64,
+    /// Records that the server did not accept.
+    pub rejected: u64,
     pub bytes: u64,
     pub errors: BTreeMap<String, u64>,
     /// Time of the last response that counts.
@@ -106,8 +113,7 @@ impl Tally {
         bytes: u64,
     ) {
         for due in due {
-            self.latencies
-                .record(u64::try_from((ended - *due).as_nanos()).unwrap_or(u64::MAX));
+            self.latencies.record(nanos(ended - *due));
         }
         self.requests += 1;
         self.records += records;
@@ -129,6 +135,7 @@ impl Tally {
         self.latencies.merge(&other.latencies);
         self.requests += other.requests;
         self.records += other.records;
+        self.rejected += other.rejected;
         self.bytes += other.bytes;
         for (kind, count) in &other.errors {
             self.error(kind, *count);
@@ -225,6 +232,14 @@ mod tests {
             [window.take(), window.take(), window.take()],
             [true, true, false]
         );
+    }
+
+    #[test]
+    fn a_stopped_window_counts_the_requests_in_flight() {
+        let window = Window::of_time(Duration::ZERO, Duration::from_mins(1));
+        window.stop();
+        assert!(!window.take());
+        assert!(window.counts(Instant::now()));
     }
 
     #[test]

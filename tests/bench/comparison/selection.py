@@ -1,0 +1,24 @@
+"""The flags that select what a run measures."""
+
+from __future__ import annotations
+
+import argparse
+import resource
+from collections.abc import Iterable
+
+
+def add_flags(parser: argparse.ArgumentParser, systems: Iterable[str], rows: Iterable[str]) -> None:
+    only = f"systems ({', '.join(systems)}) and rows ({', '.join(rows)}), separated by commas; all, where none is named"
+    parser.add_argument("--only", type=lambda text: text.split(","), default=[], help=only)
+    parser.add_argument("--shards", type=counts, help="shard counts instead of those of the aims, separated by commas")
+    parser.add_argument("--seconds", type=int, help="duration of each measurement")
+
+
+def counts(text: str) -> list[int]:
+    return [int(count) for count in text.split(",")]
+
+
+def allow_many_connections() -> None:
+    """For this process and its children: each consumer of a shard has a connection."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

@@ -1,0 +1,130 @@
+"""The measurements with many shards, each with three replicas. `aims.py` judges their results."""
+
+from __future__ import annotations
+
+import collections
+import os
+import signal
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from botocore.exceptions import BotoCoreError, ClientError
+
+from bench.replicated.testbed import CHANGE_SECONDS_MAX, Testbed
+from bench.replicated.usage import describe
+from bench.replicated.work import BATCH, PACE, Plan
+
+#: The load beside a reshard, a failover or a measurement of memory. 30 minutes of it take 11 GB on the three disks.
+STEADY = ("--rate", "2000")
+#: Calls that fill the caches of a pod: 100 MB.
+FILL_CALLS = 200
+SMALL_POD = "512Mi"
+FEW_SHARDS = 4
+#: So little that the generator and the gateway, on the same machine, can offer ten times the capacity of the pods.
+OVERLOADED_CPU = "100m"
+OVERLOAD_PRODUCERS = 256
+FAILOVER_SECONDS_MAX = 60
+
+
+def puts(bed: Testbed, shards: int, plan: Plan, *flags: str) -> dict:
+    bed.stream(f"puts-{shards}", shards)
+    return told(bed.put(f"puts-{shards}", shards, plan.seconds, *flags))
+
+
+def paced(bed: Testbed, shards: int, plan: Plan) -> dict:
+    return puts(bed, shards, plan, "--rate", str(PACE))
+
+
+def consumers(bed: Testbed, shards: int, plan: Plan) -> dict:
+    found = {"alone": puts(bed, shards, plan)}
+    return found | {how: puts(bed, shards, plan, "--consumers", how) for how in ("poll", "subscribe")}
+
+
+def create(bed: Testbed, shards: int, _: Plan) -> dict:
+    """From the manifest to the condition Ready, including the start of the pods."""
+    bed.delete(f"puts-{shards}")
+    return {"seconds": bed.stream(f"puts-{shards}", shards)}
+
+
+def reshard(bed: Testbed, shards: int, _: Plan) -> dict:
+    """From half as many shards, with UpdateShardCount."""
+    name, kinesis = f"reshard-{shards}", bed.installation.kinesis()
+    bed.delete(name)
+    bed.stream(name, (shards + 1) // 2)
+
+    def is_done() -> bool:
+        summary = kinesis.describe_stream_summary(StreamName=name)["StreamDescriptionSummary"]
+        return (summary["StreamStatus"], summary["OpenShardCount"]) == ("ACTIVE", shards)
+
+    with bed.putting(name, shards, *STEADY) as load:
+        time.sleep(3)
+        begun = time.monotonic()
+        kinesis.update_shard_count(StreamName=name, TargetShardCount=shards, ScalingType="UNIFORM_SCALING")
+        bed.installation.until(f"{shards} shards", is_done, CHANGE_SECONDS_MAX)
+        seconds = time.monotonic() - begun
+        time.sleep(1)
+    return {"seconds": seconds, "load": told(load)}
+
+
+def memory(bed: Testbed, shards: int, plan: Plan) -> dict:
+    """The same load on a few shards and on many. Both fill the caches, so the difference belongs to the replicas."""
+    found = {}
+    for size, count, seconds in (("few", FEW_SHARDS, plan.seconds), ("many", shards, plan.memory_seconds)):
+        name = f"small-{count}"
+        bed.stream(name, count, memory=SMALL_POD)
+        found[f"{size}Fill"] = told(bed.put(name, count, 180, "--count", str(FILL_CALLS)))
+        found[size] = told(bed.put(name, count, seconds, *STEADY))
+    return found
+
+
+def failover(bed: Testbed, shards: int, _: Plan) -> dict:
+    """From SIGKILL for the pod with the most leaders until every shard has acknowledged a later record."""
+    name, kinesis = f"small-{shards}", bed.installation.kinesis(attempts=1)
+    bed.stream(name, shards, memory=SMALL_POD)
+    keys = [str((2 * shard + 1) * (1 << 127) // shards) for shard in range(shards)]
+
+    def put_to_each(hash_keys: list[str], deadline: float) -> None:
+        records = [{"PartitionKey": "probe", "ExplicitHashKey": key, "Data": b"probe"} for key in hash_keys]
+        while records:
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"{len(records)} shards accept no write for {FAILOVER_SECONDS_MAX} s")
+            try:
+                results = kinesis.put_records(StreamName=name, Records=records)["Records"]
+                records = [record for record, result in zip(records, results, strict=True) if "ErrorCode" in result]
+            except (BotoCoreError, ClientError):
+                time.sleep(0.05)
+
+    def until_all_accept() -> float:
+        begun = time.monotonic()
+        calls = [keys[first : first + BATCH] for first in range(0, shards, BATCH)]
+        with ThreadPoolExecutor(len(calls)) as pool:
+            list(pool.map(lambda call: put_to_each(call, begun + FAILOVER_SECONDS_MAX), calls))
+        return time.monotonic() - begun
+
+    with bed.putting(name, shards, *STEADY) as load:
+        selector = f"anabranch.dev/stream={name}"
+        leaders = bed.installation.kubectl("get", "shards", "-l", selector, "--output", "jsonpath={.items[*].status.leader}")
+        ((pod, led),) = collections.Counter(leaders.split()).most_common(1)
+        pid = bed.processes(name)[pod]
+        until_all_accept()
+        time.sleep(3)
+        healthy = until_all_accept()
+        os.kill(pid, signal.SIGKILL)
+        seconds = until_all_accept()
+    return {"seconds": seconds, "healthySeconds": healthy, "led": led, "load": told(load)}
+
+
+def overload(bed: Testbed, shards: int, plan: Plan) -> dict:
+    """The capacity is what four producers get. Ten times as much follows, from producers that do not back off."""
+    name = f"overload-{shards}"
+    bed.stream(name, shards, cpu=OVERLOADED_CPU)
+    capacity = told(bed.put(name, shards, plan.seconds))
+    rate = max(1, round(10 * capacity["recordsPerSecond"]))
+    flags = ("--rate", str(rate), "--producers", str(OVERLOAD_PRODUCERS))
+    return {"capacity": capacity, "overloaded": told(bed.put(name, shards, plan.seconds, *flags, warm_up=4))}
+
+
+def told(report: dict) -> dict:
+    print(f"bench: {describe(report)}", file=sys.stderr)
+    return report

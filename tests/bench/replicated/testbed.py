@@ -1,0 +1,216 @@
+"""Anabranch on a test cluster of three nodes: its streams, the processes of its pods, and load from the host.
+
+A testbed can be kept for the next run, which then only restarts the pods if the binaries have changed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from bench.replicated.usage import Usage
+from cluster import binaries, images, lifecycle
+from cluster.kubectl import Kubectl
+from cluster.state import State
+from e2e.installation import Installation, make_namespace, release
+from harness.cluster import NODES, Cluster, locked
+from harness.server import binary
+from image import anabranch as image
+
+KEPT = State(Path(tempfile.gettempdir()) / "anabranch-bench-cluster")
+NAMESPACE = "anabranch"
+#: One gateway, because all pods share the cores. The placement has the chart's delays, not the short ones of the tests.
+VALUES = "gateway.replicas=1,worker.replicas=0,placement.rebalanceAfterSeconds=60,placement.replaceAfterSeconds=600"
+UNLIMITED = dict.fromkeys(
+    ("writeBytesPerSecond", "writeRecordsPerSecond", "readBytesPerSecond", "readCallsPerSecond"), "Unlimited"
+)
+#: For creating, resharding or deleting a stream.
+CHANGE_SECONDS_MAX = 600
+#: Kept streams only grow. With less free space than this, they are deleted.
+FREE_BYTES_MIN = 12 << 30
+
+
+class Testbed:
+    def __init__(self, installation: Installation, keeps_streams: bool) -> None:
+        self.installation = installation
+        self._keeps_streams = keeps_streams
+        self.url, access_key, secret_key = installation.access()
+        self._env = {"AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
+
+    def streams(self) -> list[str]:
+        return self.installation.kubectl("get", "datastreams", "--output", "jsonpath={.items[*].metadata.name}").split()
+
+    def stream(self, name: str, shards: int, **limits: str) -> float | None:
+        """Three replicas on three pods of its own. Returns the seconds that its creation took, or None if it was there."""
+        existing = self.streams()
+        if not self._keeps_streams or shutil.disk_usage(KEPT.directory.parent).free < FREE_BYTES_MIN:
+            self.delete(*(it for it in existing if it != name or self._keeps_streams))
+            existing = self.streams()
+        begun = time.monotonic()
+        if name not in existing:
+            resources = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi", **limits}}
+            spec = {"shards": shards, "replication": {"factor": 3}, "shardLimits": UNLIMITED, "deletionPolicy": "Delete"}
+            # With room for a reshard to twice as many.
+            spec["podTemplate"] = {"shardsPerPod": max(100, 2 * shards), "resources": resources}
+            self.installation.apply("DataStream", name, spec)
+        self.installation.until(f"{name} is Ready", lambda: self._is_ready(name), CHANGE_SECONDS_MAX)
+        if name in existing:
+            return None
+        seconds = time.monotonic() - begun
+        print(f"bench: created {name} in {seconds:.1f} s", file=sys.stderr)
+        return seconds
+
+    def _is_ready(self, name: str) -> bool:
+        try:
+            self.installation.kubectl("wait", "--for=condition=Ready", "--timeout=30s", f"datastream/{name}")
+        except RuntimeError:
+            return False
+        return True
+
+    def delete(self, *names: str) -> None:
+        if not set(names) & set(self.streams()):
+            return
+        begun = time.monotonic()
+        self.installation.kubectl("delete", "datastream", "--wait=false", "--ignore-not-found", *names)
+
+        def are_gone() -> bool:
+            time.sleep(1)
+            return not set(names) & set(self.streams()) and not any(self.pods(name) for name in names)
+
+        self.installation.until(f"{', '.join(names)} and their pods are gone", are_gone, CHANGE_SECONDS_MAX)
+        print(f"bench: deleted {', '.join(names)} in {time.monotonic() - begun:.1f} s", file=sys.stderr)
+
+    def pods(self, stream: str) -> list[dict]:
+        return self.installation.get("pods", "--selector", f"anabranch.dev/pool={stream}")["items"]
+
+    def processes(self, stream: str) -> dict[str, int]:
+        """The process IDs of the gateway, the operator and the stream's shard pods."""
+        operator = self.installation.get("pods", "--selector", "app.kubernetes.io/component=operator")["items"]
+        pods = {"gateway": self.installation.gateways()[0], "operator": operator[0]}
+        pods |= {pod["metadata"]["name"]: pod for pod in self.pods(stream)}
+        groups = {}
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                groups[int(process.name)] = (process / "cgroup").read_text()
+        found = {}
+        for name, pod in pods.items():
+            container = pod["status"]["containerStatuses"][0].get("containerID", "").partition("://")[2]
+            if pids := [pid for pid, group in groups.items() if container and container in group]:
+                found[name] = min(pids)
+        return found
+
+    def put(self, stream: str, shards: int, seconds: int, *flags: str, warm_up: int = 2) -> dict:
+        """The report of `anabranch-bench put-records`, with what the pods used and logged."""
+        with self._load(
+            stream, shards, "--duration", f"{seconds}s", "--warmup", f"{warm_up}s", *flags, seconds=seconds
+        ) as report:
+            pass
+        return report
+
+    def putting(self, stream: str, shards: int, *flags: str) -> contextlib.AbstractContextManager[dict]:
+        """Load between `with` and its end, after which the dictionary is its report."""
+        return self._load(stream, shards, "--duration", "2h", "--warmup", "0s", "--until-eof", *flags, seconds=0)
+
+    @contextlib.contextmanager
+    def _load(self, stream: str, shards: int, *flags: str, seconds: int) -> Iterator[dict]:
+        command = [f"{binary()}-bench", "put-records", "--output", "json", "--endpoint-url", self.url, "--keep"]
+        command += ["--stream", stream, "--shards", str(shards), *flags]
+        since, restarts = datetime.datetime.now(datetime.timezone.utc), self._restarts(stream)
+        report: dict = {}
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        with (
+            Usage(self.processes(stream)) as usage,
+            subprocess.Popen(command, env=os.environ | self._env, text=True, **pipes) as generator,
+        ):
+            try:
+                yield report
+                output, errors = generator.communicate(timeout=seconds + 120)
+            finally:
+                generator.kill()
+        if not output.strip():
+            raise RuntimeError(errors.strip())
+        report |= json.loads(output)
+        report["processes"] = usage.of_last(report["seconds"])
+        report |= {"restarts": self._restarts(stream) - restarts, "warnings": self._warnings(stream, since)}
+
+    def _restarts(self, stream: str) -> int:
+        pods = [*self.pods(stream), *self.installation.gateways()]
+        return sum(it["restartCount"] for pod in pods for it in pod["status"].get("containerStatuses", []))
+
+    def _warnings(self, stream: str, since: datetime.datetime) -> int:
+        """Warnings and errors in the logs of the gateway and the stream's pods. Prints the first one."""
+        lines = []
+        for selector in (f"anabranch.dev/pool={stream}", "app.kubernetes.io/component=gateway"):
+            flags = ("--selector", selector, "--tail=-1", "--ignore-errors", f"--since-time={since:%Y-%m-%dT%H:%M:%SZ}")
+            lines += self.installation.kubectl("logs", *flags).splitlines()
+        loud = [line for line in lines if '"level":"WARN"' in line or '"level":"ERROR"' in line]
+        if loud:
+            print(f"bench: first warning: {loud[0][:400]}", file=sys.stderr)
+        return len(loud)
+
+
+@contextlib.contextmanager
+def testbed(chart: Path, values: list[str], keep: bool) -> Iterator[Testbed]:
+    try:
+        cluster = _kept_cluster() if keep else Cluster.made()
+        yield Testbed(_installation(cluster, chart, values), keep)
+    finally:
+        if keep:
+            print(f"bench: the cluster keeps running until --down. KUBECONFIG={KEPT.kubeconfig}", file=sys.stderr)
+        else:
+            Cluster.end()
+
+
+def remove_kept() -> None:
+    lifecycle.down(KEPT)
+
+
+def _kept_cluster() -> Cluster:
+    programs = binaries.ensure()
+    if not KEPT.exists:
+        with locked(binaries.cache() / "cluster.lock"):
+            lifecycle.up(KEPT, NODES)
+    return Cluster(Kubectl(programs / "kubectl", KEPT.kubeconfig), programs, KEPT)
+
+
+def _installation(cluster: Cluster, chart: Path, values: list[str]) -> Installation:
+    """Installs the chart. In a kept cluster, restarts the pods instead if the binaries are other ones."""
+    folder, record = Path(binary()).parent, cluster.state.directory / "binaries.txt"
+    programs = [(folder / name).resolve() for name in ("anabranch", "anabranch-operator")]
+    version = repr([(str(it), it.stat().st_mtime_ns) for it in programs])
+    installed = record.read_text() if record.exists() else None
+    if installed != version:
+        file = cluster.state.directory / "images" / "anabranch.tar"
+        image.build(file, folder)
+        images.load(cluster.state, cluster.programs, file)
+        file.unlink()
+    if installed is None:
+        make_namespace(cluster, NAMESPACE)
+        settings = [part for value in (VALUES, *values) for part in ("--set", value)]
+        installation = release(cluster, NAMESPACE, *settings, chart=chart)
+    else:
+        installation = Installation(cluster, NAMESPACE, [])
+        if installed != version:
+            _restart(installation)
+    record.write_text(version)
+    return installation
+
+
+def _restart(installation: Installation) -> None:
+    count = len(installation.get("pods")["items"])
+    installation.kubectl("delete", "pods", "--all", "--grace-period=5", "--wait=true")
+
+    def are_ready() -> bool:
+        ready = installation.kubectl("get", "pods", "--output", "jsonpath={.items[*].status.containerStatuses[*].ready}")
+        return ready.split() == ["true"] * count
+
+    installation.until("the pods run the new binaries", are_ready, 180)

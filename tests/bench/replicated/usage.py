@@ -1,0 +1,69 @@
+"""CPU time and memory of several processes during a measurement."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from pathlib import Path
+
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+INTERVAL_SECONDS = 0.2
+
+
+class Usage:
+    """Samples the processes between `with` and its end. A process that ends keeps its last values."""
+
+    def __init__(self, pids: dict[str, int]) -> None:
+        self._pids = pids
+        self._cpu: dict[str, list[tuple[float, float]]] = {name: [] for name in pids}
+        self._peak_mib = dict.fromkeys(pids, 0.0)
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=self._watch)
+
+    def __enter__(self) -> Usage:
+        self._sample()
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        self._thread.join()
+        self._sample()
+
+    def of_last(self, seconds: float) -> dict[str, dict]:
+        """For each process: the cores that it used in the last `seconds`, which leaves out a warm-up, and its peak memory."""
+        found = {}
+        for name, samples in self._cpu.items():
+            recent = [sample for sample in samples if sample[0] >= samples[-1][0] - seconds]
+            cores = (recent[-1][1] - recent[0][1]) / (recent[-1][0] - recent[0][0]) if len(recent) > 1 else 0.0
+            found[name] = {"pid": self._pids[name], "cores": cores, "peakMib": self._peak_mib[name]}
+        return found
+
+    def _watch(self) -> None:
+        while not self._ended.wait(INTERVAL_SECONDS):
+            self._sample()
+
+    def _sample(self) -> None:
+        for name, pid in self._pids.items():
+            try:
+                fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+            except OSError:
+                continue
+            self._cpu[name].append((time.monotonic(), (int(fields[11]) + int(fields[12])) / TICKS_PER_SECOND))
+            self._peak_mib[name] = max(self._peak_mib[name], int(fields[21]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20))
+
+
+def describe(report: dict) -> str:
+    """A report of a load and of its `processes`, for a terminal."""
+    rate, latency = report["recordsPerSecond"], report["latencyMs"]
+    lines = [f"{rate:,.0f} records/s, p50 {latency['p50']:.1f} ms, p99 {latency['p99']:.1f} ms"]
+    lines += [f"{count:,} × {kind}" for kind, count in report.get("errors", {}).items()]
+    lines += [f"{report[kind]} {kind}" for kind in ("restarts", "warnings") if report.get(kind)]
+    lines = ["; ".join(lines)]
+    for name, used in report["processes"].items():
+        each = f"{1e6 * used['cores'] / rate:8.1f} µs a record" if rate else ""
+        lines.append(f"  {name:24} pid {used['pid']:<8} {used['cores']:.2f} cores {used['peakMib']:6.0f} MiB {each}")
+    if client := report.get("client"):
+        lines.append(f"  {'generator':37} {client['cpuSeconds'] / max(report['seconds'], 1e-3):.2f} cores")
+    return "\n".join(lines)

@@ -4,13 +4,16 @@
 //! **Invariant:** an append succeeds only if it starts at `next_ordinal` of an open shard. Ordinals therefore have no
 //! gaps, and a repeated or outdated command has no effect.
 
+mod append_index;
 mod command;
 mod recent_appends;
 mod recent_calls;
+mod retry_window;
 
 pub use command::{AppendToken, Applied, Refusal, ShardCommand, TokenOfAppend};
 pub use recent_appends::{AppendNumbers, RecentAppends};
 pub use recent_calls::{CallId, CallRun, RecentCalls, RunOfEntry, StoredRun};
+pub use retry_window::{BytesByAge, RetryWindow};
 use serde::{Deserialize, Serialize};
 
 use crate::retention::arrival_after;

@@ -1,25 +1,19 @@
 //! The tokens of recent appends. If the result of an append was lost, the server's own retry gets the first result
-//! instead of writing the records again. The number and the age of tokens are bounded. A replica that starts
-//! reads only the end of its log, so it can know fewer tokens than the others.
+//! instead of writing the records again. A replica that starts reads only the end of its log, so it can know fewer
+//! tokens than the others.
 //!
-//! Age is the sum of the time between appends, with at most [`RecentAppends::STEP_MAX`] for each. The leader's clock
-//! may jump by hours, and such a jump must not drop tokens that a gateway still retries.
+//! Invariant: only age drops a token, never the number of tokens, and a clock that jumps adds no age.
 
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasherDefault, Hasher};
 use std::time::Duration;
 
-use super::{AppendToken, RecentCalls};
+use super::append_index::{AppendIndex, Key};
+use super::{AppendToken, BytesByAge, CallRun, RecentCalls, RetryWindow};
 use crate::Timestamp;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecentAppends {
-    /// In the order of arrival, each with its age clock at that time.
-    arrivals: VecDeque<(Duration, AppendToken)>,
-    /// The newest arrival, and the age clock at that time.
-    newest: Option<(Timestamp, Duration)>,
-    numbers: HashMap<AppendToken, AppendNumbers, BuildHasherDefault<TokenHasher>>,
-    /// The same appends by their API calls, with bounds of their own.
+    tokens: AppendIndex<()>,
+    /// The same appends by their API calls.
     pub calls: RecentCalls,
 }
 
@@ -33,34 +27,36 @@ pub struct AppendNumbers {
 }
 
 impl RecentAppends {
-    /// How long a token is kept. Well above the time for which a gateway retries (some seconds).
+    /// How long a token is kept if there is room. Well above the time for which a gateway retries (some seconds).
     pub const AGE_MAX: Duration = Duration::from_mins(1);
-    /// The maximum time that counts between two appends. With fewer appends, tokens are kept longer, but there are few
-    /// of them.
+    /// The maximum time that counts between two appends.
     pub const STEP_MAX: Duration = Duration::from_secs(1);
-    /// The maximum number of tokens: 16 s of a shard's 1,000 appends per second, in about a megabyte.
-    pub const COUNT_MAX: usize = 16_384;
+    /// The memory for the token and the call of an append.
+    pub const APPEND_BYTES: usize =
+        AppendIndex::<()>::ENTRY_BYTES + AppendIndex::<CallRun>::ENTRY_BYTES;
 
     /// `None` if the append was not applied, or if its token was dropped.
     pub fn find(&self, token: AppendToken) -> Option<AppendNumbers> {
-        self.numbers.get(&token).copied()
+        let mut found = self.tokens.find(Key::of(token.to_bits()), usize::MAX);
+        found.next().map(|(numbers, ())| numbers)
     }
 
-    /// Adds an applied append and drops tokens that are too old or too many. Called when an entry is applied, and when
-    /// the end of the log is replayed after a restart.
+    /// Adds an applied append and drops tokens that are too old. Called when an entry is applied, and when the end of the
+    /// log is replayed after a restart.
     pub fn insert(&mut self, arrival: Timestamp, token: AppendToken, first_ordinal: u64) {
         let numbers = AppendNumbers {
             first_ordinal,
             arrival,
         };
-        let now = self.newest.map_or(Duration::ZERO, |(before, passed)| {
-            passed + Self::step(before, arrival)
-        });
-        self.newest = Some((arrival, now));
-        if self.numbers.insert(token, numbers).is_none() {
-            self.arrivals.push_back((now, token));
-        }
-        self.evict_before(now.saturating_sub(Self::AGE_MAX));
+        let key = Key::of(token.to_bits());
+        self.tokens.insert(key, numbers, (), Self::AGE_MAX);
+    }
+
+    /// Counts a second, drops the tokens and calls that are older than `window`, and adds the others to `ages`.
+    pub fn tick(&mut self, window: Duration, ages: &mut BytesByAge) {
+        let kept = |most| window.clamp(RetryWindow::MIN, most);
+        self.tokens.tick(kept(Self::AGE_MAX), ages);
+        self.calls.runs.tick(kept(RecentCalls::AGE_MAX), ages);
     }
 
     /// The part of the time between two appends that counts towards age.
@@ -68,58 +64,20 @@ impl RecentAppends {
         after.saturating_since(before).min(Self::STEP_MAX)
     }
 
-    /// Drops all tokens. A closed shard needs none.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
 
+    /// The allocated memory of tokens and calls.
+    pub fn bytes(&self) -> usize {
+        self.tokens.bytes() + self.calls.runs.bytes()
+    }
+
     pub fn len(&self) -> usize {
-        self.arrivals.len()
+        self.tokens.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.arrivals.is_empty()
-    }
-
-    fn evict_before(&mut self, oldest: Duration) {
-        while let Some(&(arrival, token)) = self.arrivals.front() {
-            if arrival >= oldest && self.arrivals.len() <= Self::COUNT_MAX {
-                break;
-            }
-            self.arrivals.pop_front();
-            self.numbers.remove(&token);
-        }
-    }
-}
-
-impl PartialEq for RecentAppends {
-    fn eq(&self, other: &Self) -> bool {
-        self.arrivals == other.arrivals
-            && self.numbers == other.numbers
-            && self.calls == other.calls
-    }
-}
-
-impl Eq for RecentAppends {}
-
-/// Tokens are random, so half of a token is a good hash.
-#[derive(Clone, Copy, Debug, Default)]
-struct TokenHasher(u64);
-
-impl Hasher for TokenHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        for chunk in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            self.0 = self.0.rotate_left(5) ^ u64::from_le_bytes(word);
-        }
-    }
-
-    fn write_u128(&mut self, token: u128) {
-        self.write(&token.to_le_bytes());
+        self.len() == 0
     }
 }

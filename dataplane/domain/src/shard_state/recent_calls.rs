@@ -2,10 +2,10 @@
 //!
 //! This is an index of the log. No command depends on it, so replicas may know different parts of it.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::AppendNumbers;
+use super::append_index::{AppendIndex, Key};
 use crate::Timestamp;
 
 /// Identifies a `PutRecord` or `PutRecords` call in all its attempts: a hash of its invocation ID, caller and records.
@@ -13,9 +13,8 @@ use crate::Timestamp;
 pub struct CallId(pub [u8; 16]);
 
 impl CallId {
-    fn fingerprint(self) -> u32 {
-        let [a, b, c, d, ..] = self.0;
-        u32::from_le_bytes([a, b, c, d])
+    fn key(self) -> Key {
+        Key::of(u128::from_le_bytes(self.0))
     }
 }
 
@@ -59,53 +58,35 @@ pub struct StoredRun {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecentCalls {
-    /// In the order of the log. No map: every put inserts, and only retries search.
-    runs: VecDeque<(CallId, StoredRun)>,
-    /// One for each of `runs`. Most searches find nothing, and read only these.
-    fingerprints: VecDeque<u32>,
+    pub(super) runs: AppendIndex<CallRun>,
 }
 
 impl RecentCalls {
     /// Twice the read timeout of boto3, the longest default of an SDK.
     pub const AGE_MAX: Duration = Duration::from_mins(2);
-    /// 32 s of a shard's 1,000 appends per second, in 1.4 MB.
-    pub const COUNT_MAX: usize = 32_768;
-    /// Bounds a result if many calls have one ID. A call of 500 records has fewer runs.
-    const FOUND_MAX: usize = 1_024;
+    /// Bounds a search if many calls have one ID. A call of 500 records has at most 250 runs.
+    const SEARCHED_MAX: usize = 1_024;
 
     /// Adds a run of the entry whose first record has `first_ordinal`.
     pub fn insert(&mut self, arrival: Timestamp, first_ordinal: u64, of_entry: RunOfEntry) {
-        let oldest = arrival.minus(Self::AGE_MAX);
-        while let Some((_, front)) = self.runs.front()
-            && (front.numbers.arrival < oldest || self.runs.len() >= Self::COUNT_MAX)
-        {
-            self.runs.pop_front();
-            self.fingerprints.pop_front();
-        }
-        if self.runs.capacity() > 64.max(4 * self.runs.len()) {
-            self.runs.shrink_to(2 * self.runs.len());
-            self.fingerprints.shrink_to(2 * self.runs.len());
-        }
         let numbers = AppendNumbers {
             first_ordinal: first_ordinal + u64::from(of_entry.first_record),
             arrival,
         };
-        let RunOfEntry { call, run, .. } = of_entry;
-        self.runs.push_back((call, StoredRun { run, numbers }));
-        self.fingerprints.push_back(call.fingerprint());
+        let key = of_entry.call.key();
+        self.runs.insert(key, numbers, of_entry.run, Self::AGE_MAX);
     }
 
-    /// The runs of `call` that are at most [`Self::AGE_MAX`] old.
+    /// The runs of `call` that are at most [`Self::AGE_MAX`] old, in the order of the log.
     pub fn find(&self, call: CallId, now: Timestamp) -> Vec<StoredRun> {
-        if !self.fingerprints.contains(&call.fingerprint()) {
-            return Vec::new();
-        }
         let oldest = now.minus(Self::AGE_MAX);
-        let runs = self.runs.iter();
-        runs.filter(|(id, stored)| *id == call && stored.numbers.arrival >= oldest)
-            .map(|(_, stored)| *stored)
-            .take(Self::FOUND_MAX)
-            .collect()
+        let runs = self.runs.find(call.key(), Self::SEARCHED_MAX);
+        let runs = runs.filter(|(numbers, _)| numbers.arrival >= oldest);
+        let mut runs: Vec<_> = runs
+            .map(|(numbers, run)| StoredRun { run, numbers })
+            .collect();
+        runs.reverse();
+        runs
     }
 }
 
@@ -150,16 +131,19 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_is_freed_after_a_burst() {
+    fn memory_is_freed_after_a_burst() {
         let mut calls = RecentCalls::default();
-        for number in 0..=RecentCalls::COUNT_MAX {
+        for number in 0..50_000 {
             insert(&mut calls, NOW, call(number));
         }
-        assert_eq!(calls.runs.capacity(), RecentCalls::COUNT_MAX);
+        assert!(calls.runs.bytes() < 50_000 * 36);
+        assert_eq!(calls.find(call(0), NOW).len(), 1);
+        for second in 0..125 {
+            insert(&mut calls, NOW, call(50_000 + second));
+            let mut ages = crate::shard_state::BytesByAge::default();
+            calls.runs.tick(RecentCalls::AGE_MAX, &mut ages);
+        }
         assert_eq!(calls.find(call(0), NOW), []);
-        assert_eq!(calls.find(call(1), NOW).len(), 1);
-        insert(&mut calls, NOW.plus(RecentCalls::AGE_MAX * 2), call(0));
-        assert!(calls.runs.capacity() <= 64);
-        assert_eq!(calls.fingerprints.len(), 1);
+        assert!(calls.runs.bytes() < 10_000);
     }
 }

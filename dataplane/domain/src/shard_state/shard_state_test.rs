@@ -160,18 +160,13 @@ fn arrival_times_never_decrease() {
 }
 
 #[test]
-fn tokens_are_dropped_by_count_and_by_age() {
+fn tokens_are_dropped_by_age_and_never_by_count() {
     let mut recent = RecentAppends::default();
-    let count = u64::try_from(RecentAppends::COUNT_MAX).unwrap() + 10;
-    for number in 0..count {
-        recent.insert(
-            Timestamp::EPOCH,
-            AppendToken::from_bits(u128::from(number) << 7),
-            number,
-        );
+    for number in 0..100_000 {
+        let token = AppendToken::from_bits(u128::from(number) << 7);
+        recent.insert(Timestamp::EPOCH, token, number);
     }
-    assert_eq!(recent.len(), RecentAppends::COUNT_MAX);
-    assert_eq!(recent.find(AppendToken::from_bits(9 << 7)), None);
+    assert!(recent.bytes() < 100_000 * 31);
     let numbers = recent.find(AppendToken::from_bits(10 << 7));
     assert_eq!(numbers.map(|numbers| numbers.first_ordinal), Some(10));
     let mut later = Timestamp::EPOCH;
@@ -182,6 +177,22 @@ fn tokens_are_dropped_by_count_and_by_age() {
     }
     assert_eq!(recent.find(AppendToken::from_bits(12 << 7)), None);
     assert_eq!(recent.len() as u64, RecentAppends::AGE_MAX.as_secs() + 1);
+}
+
+#[test]
+fn a_closed_shard_keeps_its_tokens_for_the_shortest_window_and_then_frees_them() {
+    let mut state = ShardState::new(ShardPhase::Open);
+    let _ = state.apply(&append(0, 3, 1));
+    let _ = state.apply(&close(1, &[1, 2]));
+    let mut tick = || {
+        let mut ages = BytesByAge::default();
+        state.recent.tick(std::time::Duration::ZERO, &mut ages);
+        (state.recent.len(), state.recent.bytes())
+    };
+    for _ in 0..=RetryWindow::MIN.as_secs() {
+        assert_eq!(tick().0, 1);
+    }
+    assert_eq!(tick(), (0, 0));
 }
 
 #[test]

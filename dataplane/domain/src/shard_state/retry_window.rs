@@ -1,0 +1,116 @@
+//! Fits the tokens and calls of all shards of a process into one budget.
+//!
+//! Invariant: nothing younger than [`RetryWindow::MIN`] is dropped. If that much does not fit, fewer appends are admitted.
+
+use std::time::Duration;
+
+use super::{RecentAppends, RecentCalls};
+
+#[allow(clippy::cast_possible_truncation, reason = "two minutes")]
+const AGES: usize = RecentCalls::AGE_MAX.as_secs() as usize + 1;
+/// The appends of one second may take this part of the free budget. A larger part lets a burst use it up, and nothing is admitted
+/// until the burst expires.
+const FREE_PARTS: usize = 8;
+
+/// The memory of tokens and calls, by their age in seconds.
+#[derive(Clone, Debug)]
+pub struct BytesByAge([usize; AGES]);
+
+impl Default for BytesByAge {
+    fn default() -> Self {
+        Self([0; AGES])
+    }
+}
+
+impl BytesByAge {
+    pub(super) fn add(&mut self, age: Duration, bytes: usize) {
+        let seconds = usize::try_from(age.as_secs()).unwrap_or(AGES);
+        self.0[seconds.min(AGES - 1)] += bytes;
+    }
+}
+
+/// What a budget allows for the next second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RetryWindow {
+    /// How long calls may be kept, and tokens at most. The real window grows towards it by a second in each second.
+    pub length: Duration,
+    /// How many appends may be admitted.
+    pub appends: usize,
+}
+
+impl RetryWindow {
+    /// A gateway retries an append for 10 s, and waits up to 4 s for the last attempt.
+    pub const MIN: Duration = Duration::from_secs(20);
+
+    pub fn within(budget_bytes: usize, ages: &BytesByAge) -> Self {
+        let (mut sum, mut free, mut length) = (0, budget_bytes, Self::MIN);
+        for (age, bytes) in (0..).map(Duration::from_secs).zip(ages.0) {
+            sum += bytes;
+            if age <= Self::MIN {
+                free = budget_bytes.saturating_sub(sum);
+            } else if sum <= budget_bytes {
+                length = age;
+            }
+        }
+        Self {
+            length,
+            appends: free / FREE_PARTS / RecentAppends::APPEND_BYTES,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Timestamp;
+    use crate::shard_state::{AppendToken, CallId, CallRun, RunOfEntry};
+
+    const BUDGET: usize = 1 << 20;
+
+    /// Offers `rate` appends a second to a shard for three minutes. Returns the last window, and the last second's appends.
+    fn run(rate: usize) -> (Duration, usize) {
+        let mut recent = RecentAppends::default();
+        let mut window = RetryWindow::within(BUDGET, &BytesByAge::default());
+        let (mut ordinal, mut admitted, mut firsts) = (0, 0, Vec::new());
+        for second in 0..180 {
+            admitted = rate.min(window.appends);
+            assert!(admitted > 0, "nothing is admitted in second {second}");
+            firsts.push(u128::from(ordinal));
+            for _ in 0..admitted {
+                let (arrival, bits) = (Timestamp::from_secs(second), u128::from(ordinal));
+                recent.insert(arrival, AppendToken::from_bits(bits), ordinal);
+                let run = RunOfEntry {
+                    call: CallId(bits.to_le_bytes()),
+                    run: CallRun {
+                        first_index: 0,
+                        count: 1,
+                    },
+                    first_record: 0,
+                };
+                recent.calls.insert(arrival, ordinal, run);
+                ordinal += 1;
+            }
+            let mut ages = BytesByAge::default();
+            recent.tick(window.length, &mut ages);
+            let longest = window.length + Duration::from_secs(1);
+            window = RetryWindow::within(BUDGET, &ages);
+            window.length = window.length.min(longest);
+            assert!(recent.bytes() < BUDGET * 5 / 4, "second {second}");
+            for bits in firsts.iter().rev().take(21) {
+                assert!(recent.find(AppendToken::from_bits(*bits)).is_some());
+            }
+        }
+        (window.length, admitted)
+    }
+
+    #[test]
+    fn the_window_shrinks_before_appends_are_throttled() {
+        assert_eq!(run(50), (RecentCalls::AGE_MAX, 50));
+        let (length, admitted) = run(400);
+        assert!((30..50).contains(&length.as_secs()), "{length:?}");
+        assert_eq!(admitted, 400);
+        let (length, admitted) = run(10_000);
+        assert!((20..35).contains(&length.as_secs()), "{length:?}");
+        assert!((400..700).contains(&admitted), "{admitted}");
+    }
+}

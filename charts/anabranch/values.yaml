@@ -117,7 +117,7 @@ operator:
 gateway:
   # Number of gateway pods. They are stateless. PRODUCTION: at least 2, so that puts continue when a node fails.
   replicas: 2
-  # CPU and memory of each pod. In-flight requests use up to 256 MiB. To change that, set --max-inflight-bytes in extraArgs.
+  # CPU and memory of each pod. Request bodies get an eighth of the memory limit, at most 256 MiB. Further puts are throttled.
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}

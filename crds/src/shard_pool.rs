@@ -9,7 +9,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use set_name::{SET_NAME_LEN_MAX, set_name};
-pub use status::{OrphanedLogs, ShardPoolStatus};
+pub use status::{OrphanedLogs, PoolOverload, ShardPoolStatus};
 
 use crate::pod_template::PodTemplate;
 use crate::refusal;

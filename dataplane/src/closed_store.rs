@@ -50,7 +50,8 @@ impl ClosedStore {
             reserve: storage
                 .reserve_bytes
                 .map_or(ReserveSize::Share, ReserveSize::Bytes),
-            block_cache_bytes: usize::try_from(storage.block_cache_bytes).unwrap_or(usize::MAX),
+            block_cache_bytes: storage.memory.block_cache(storage.block_cache_bytes),
+            queue_bytes: storage.memory.store_queue(),
             direct_io: storage.direct_io,
             observer: Some(Arc::new(metrics.clone())),
             ..RocksOptions::default()

@@ -11,6 +11,8 @@
 pub mod cli;
 mod closed_store;
 pub mod cluster;
+mod memory_budget;
+mod memory_limit;
 mod pipes;
 mod preflight;
 mod restore;

@@ -28,7 +28,7 @@ impl LocalFunctions {
             kinesis: Arc::clone(kinesis),
             http: http_client()?,
             connections: anabranch_pipes::Connections::from_process(),
-            memory_limit: anabranch_pipes::memory_limit()?,
+            memory_limit: crate::memory_limit::of_pipes()?,
             function_url: self.urls(),
         })
     }
@@ -43,7 +43,7 @@ pub(crate) struct LocalWorker {
 impl LocalWorker {
     /// Runs until `stop` is cancelled, at first without pipes. Processes with the same group share their pipes.
     pub(crate) fn start(
-        group: &str,
+        (group, id): (&str, String),
         environment: Environment,
         tasks: &TaskTracker,
         stop: &CancellationToken,
@@ -51,7 +51,7 @@ impl LocalWorker {
         let (sender, pipes) = watch::channel(Vec::new());
         let worker = Worker::new(WorkerSettings {
             group: group.to_owned(),
-            id: format!("{}-{:08x}", hostname(), fastrand::u32(..)),
+            id,
             environment: Arc::new(environment),
             pipes,
         });
@@ -73,9 +73,11 @@ impl LocalWorker {
     }
 }
 
-fn hostname() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
-    name.map_or_else(|_| "local".to_owned(), |name| name.trim().to_owned())
+/// A name that no other process has.
+pub(crate) fn new_worker_id() -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let host = host.as_deref().map_or("local", str::trim);
+    format!("{host}-{:08x}", fastrand::u32(..))
 }
 
 /// Calls `show` when the state of a pipe changes.

@@ -37,6 +37,14 @@ pub struct DiskReport {
     pub finished_at: Instant,
 }
 
+impl DiskReport {
+    /// Whether `pod` has throttled puts for `duration` because it is full.
+    pub fn is_overloaded(&self, pod: &PodName, duration: Duration) -> bool {
+        let disk = self.disks.get(pod);
+        disk.is_some_and(|it| it.overloaded_secs >= duration.as_secs())
+    }
+}
+
 pub struct DiskMonitor {
     catalog: Arc<KubernetesCatalog>,
     remote: Arc<RemoteShards>,

@@ -271,7 +271,7 @@ impl Namespace {
             self.prometheus()?,
             Arc::clone(&remote),
             Arc::clone(&autoscaling_reports),
-            Arc::clone(&pools.free_capacity),
+            (Arc::clone(&pools.free_capacity), Arc::clone(&disks)),
             lags_for_scaling,
             metrics.autoscaling.clone(),
         );

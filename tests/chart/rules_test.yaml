@@ -20,6 +20,23 @@ tests:
               runbook: docs/runbooks/throttling.md
               console: /console/streams/hot
 
+  - name: a shard pod and a server that stay overloaded, and a gateway with one burst
+    interval: 15s
+    input_series:
+      - {series: 'anabranch_overload_throttled_records_total{namespace="a", pod="s-0", cause="tokens"}', values: '0+100x40'}
+      - {series: 'anabranch_overload_throttled_records_total{instance="one:9567", cause="delay"}', values: '0+0x40'}
+      - {series: 'anabranch_overload_throttled_requests_total{instance="one:9567", cause="delay"}', values: '0+5x40'}
+      - {series: 'anabranch_overload_throttled_requests_total{namespace="a", pod="g-0", cause="memory"}', values: '0+5x8 40+0x32'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: AnabranchOverloaded, exp_alerts: []}
+      - eval_time: 6m
+        alertname: AnabranchOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pod: s-0, cause: tokens}
+            exp_annotations: {summary: 's-0 is overloaded, and throttles requests (tokens)', runbook: docs/runbooks/overloaded.md}
+          - exp_labels: {severity: warning, instance: 'one:9567', cause: delay}
+            exp_annotations: {summary: 'one:9567 is overloaded, and throttles requests (delay)', runbook: docs/runbooks/overloaded.md}
+
   - name: consumers that are behind
     interval: 15s
     input_series:

@@ -28,6 +28,15 @@ groups:
           summary: 'Stream {{ $labels.stream }} throttles {{ $value | humanizePercentage }} of its records'
           runbook: docs/runbooks/throttling.md
           console: '/console/streams/{{ $labels.stream }}'
+      - alert: AnabranchOverloaded
+        expr: |
+          sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_records_total[1m])) > 0
+            or sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_requests_total[1m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is overloaded, and throttles requests ({{ $labels.cause }})'
+          runbook: docs/runbooks/overloaded.md
       - alert: AnabranchIteratorAge
         expr: stream:anabranch_iterator_age_seconds:p99 > 300
         for: 5m

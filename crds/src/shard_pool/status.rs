@@ -1,5 +1,7 @@
 //! Observed state of a pool, written by controllers.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
@@ -37,9 +39,24 @@ pub struct ShardPoolStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub orphaned_logs: Option<Vec<OrphanedLogs>>,
+    /// The last time that the pool grew because pods were overloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overload: Option<PoolOverload>,
     /// Label selector of the pods, for the `scale` subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+}
+
+/// The pods that a pool keeps for its write load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PoolOverload {
+    /// The pool has at least this many pods. At `keptUntil` the number is halved, or becomes 0.
+    pub pods: u32,
+    /// What the pool accepted while it was overloaded.
+    pub write_bytes_per_second: u64,
+    /// About an hour after the pool last accepted half of `writeBytesPerSecond`.
+    pub kept_until: Time,
 }
 
 /// The logs of one deleted or lost stream.
@@ -55,6 +72,9 @@ pub struct OrphanedLogs {
     /// The pods with a log.
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub pods: Vec<String>,
+    /// A checksum of the shard UIDs, by pod. `anabranch.dev/delete-logs` deletes nothing if a pod has other logs by then.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checksums: BTreeMap<String, String>,
     /// Time of the last write. Absent if the logs never had a record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_write: Option<Time>,

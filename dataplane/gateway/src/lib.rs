@@ -27,7 +27,9 @@ pub use credentials::{
     CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, SharedKeys, WebIdentity,
 };
 pub use fanout::{EventStream, Subscriptions, store_positions};
-pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, is_read_only};
+pub use http::{
+    AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission, ResponseBudget, is_read_only,
+};
 pub use metrics::Metrics;
 pub use operations::{OperationOutput, dispatch};
 pub use request::CallRates;

@@ -13,7 +13,7 @@ pub struct Environment {
     /// For the calls of functions.
     pub http: reqwest::Client,
     pub connections: Connections,
-    /// What the process may use, in bytes. See [`crate::memory_limit`].
+    /// What the process may use, in bytes.
     pub memory_limit: usize,
     /// The address of a pipe's function, without a path.
     pub function_url: Box<dyn Fn(&str) -> String + Send + Sync>,

@@ -1,9 +1,10 @@
-//! Shared by all processes of Anabranch: clock, randomness, logging, admin endpoint, and a cache that survives
-//! restarts.
+//! Shared by all processes of Anabranch: clock, randomness, logging, admin endpoint, admission under overload, and a
+//! cache that survives restarts.
 //!
 //! Knows nothing of streams.
 
 mod admin;
+mod admission;
 mod clock;
 mod deprecated_metrics;
 mod entropy;
@@ -13,6 +14,7 @@ mod state_cache;
 mod stop_signal;
 
 pub use admin::{Admin, AdminPages};
+pub use admission::{Admission, Overload};
 pub use clock::{Clock, ClockDoubt, ClockHistory, ClockRules, GuardedClock, SystemClock};
 pub use entropy::{Entropy, SystemEntropy};
 pub use latency_buckets::LATENCY_BUCKETS_SECONDS;

@@ -21,6 +21,7 @@ type Answer = oneshot::Receiver<Result<Appended, AppendError>>;
 struct Bench {
     actor: Actor,
     budget: Arc<Budget>,
+    pod: Arc<crate::PodBudget>,
     now: Timestamp,
     /// Results of recently applied appends.
     recent: HashMap<AppendToken, AppendNumbers>,
@@ -31,6 +32,7 @@ impl Bench {
         Self {
             actor: Actor::new(ShardUid::from_bits(1), limits),
             budget: Arc::new(Budget::new(usize::MAX)),
+            pod: Arc::new(crate::PodBudget::new(&ShardLimits::default())),
             now: Timestamp::from_millis(1_000),
             recent: HashMap::new(),
         }
@@ -87,7 +89,7 @@ impl Bench {
             ..Append::default()
         };
         let bytes = append.stored_len();
-        let permit = Permit::reserve(&self.budget, &self.budget, bytes).expect("no limit");
+        let permit = Permit::reserve(&self.budget, &self.pod, bytes).expect("no limit");
         let (reply, answer) = Reply::channel();
         self.handle(Event::Append(QueuedAppend {
             append,

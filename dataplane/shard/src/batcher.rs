@@ -59,7 +59,8 @@ impl Batcher {
     }
 
     /// Adds an append, after [`Self::has_room_for`].
-    pub(crate) fn add(&mut self, queued: QueuedAppend) {
+    pub(crate) fn add(&mut self, mut queued: QueuedAppend) {
+        queued.permit.note_proposed();
         self.records += queued.append.records.len();
         self.bytes += queued.permit.bytes();
         self.appends.push(queued);

@@ -195,6 +195,7 @@ impl ShardRegistry {
     pub(crate) fn problems(&self) -> Vec<ServerProblem> {
         let store = self.store().unwritable().map(|why| of_store(&why));
         let mut problems = Vec::from_iter(store);
+        problems.extend(self.budget().problem());
         // A copy, so that no lock of a shard is taken under this one.
         let mut latest = Vec::new();
         let state = self.faults().lock();

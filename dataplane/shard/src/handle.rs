@@ -60,6 +60,11 @@ impl ShardHandle {
         self.group.journal().shard()
     }
 
+    /// False if the first attempt of `append` must be throttled, because the process or the shard's queue is full.
+    pub(crate) fn has_room_for(&self, append: &mut Append) -> bool {
+        self.shared.budget.has_room_for(self, &self.budget, append)
+    }
+
     /// Appends records. They are durable, applied and readable when this returns.
     ///
     /// The append continues if the caller drops this future.
@@ -178,6 +183,7 @@ impl ShardHandle {
     /// Damaged entries are replaced with another replica's copy, if there is one.
     pub async fn read(&self, from: ReadFrom, limits: ReadLimits) -> Result<ReadBatch, ReadError> {
         let resume = self.locate(from).await?;
+        let (limits, _running) = self.shared.budget.share_read(limits);
         let (journal, keys) = (self.group.journal(), self.shared.keys());
         let mut attempts = RepairAttempts::default();
         loop {

@@ -25,9 +25,11 @@ mod limits;
 mod load_histories;
 mod load_meters;
 mod load_sketches;
+mod local_appends;
 mod local_shards;
 mod locate;
 mod metrics;
+mod pod_budget;
 mod read;
 mod registry;
 mod registry_logs;
@@ -37,6 +39,7 @@ mod scrape;
 mod scrub;
 mod server;
 mod shard_manifest;
+mod slots;
 mod start_check;
 mod state_host;
 mod store_metrics;
@@ -45,6 +48,8 @@ mod throttles;
 mod trim;
 mod tuning;
 
+#[cfg(test)]
+mod append_many_test;
 #[cfg(test)]
 mod call_lookups_test;
 #[cfg(test)]
@@ -78,16 +83,17 @@ mod replicated_test;
 mod rocks_test;
 #[cfg(test)]
 mod serving_test;
+#[cfg(test)]
+mod slots_test;
 
 pub use catalog_copy::CatalogCopy;
 pub use error::ControlError;
 pub use handle::ShardHandle;
 pub use limits::ShardLimits;
-pub use load_histories::{LoadHistories, record_load_history};
-pub use load_meters::ShardMeters;
-pub use load_sketches::ShardSketches;
+pub use load_histories::record_load_history;
 pub use local_shards::ServedShards;
 pub use metrics::ShardMetrics;
+pub use pod_budget::{PodBudget, expire_tokens};
 pub use registry::ShardRegistry;
 pub use retention::{RetentionTarget, Sweeper};
 pub use scrub::{Scrubbed, Scrubber};

@@ -10,8 +10,12 @@ pub struct ShardLimits {
     /// Unfinished appends of one shard, in bytes. Room for three of the largest entries: one being written, one being
     /// encoded, one being collected.
     pub shard_inflight_bytes_max: usize,
-    /// Unfinished appends of all shards together, in bytes.
+    /// Unfinished appends of all shards together, in bytes. Each counts with 4 KiB more.
     pub total_inflight_bytes_max: usize,
+    /// The tokens and calls of recent appends, in bytes over all shards.
+    pub token_bytes_max: usize,
+    /// Records that are being read, in bytes over all shards.
+    pub read_bytes_max: usize,
     /// A log entry takes no more appends at this size. A single append may be larger, up to 10 MiB.
     pub entry_bytes_max: usize,
     /// A log entry takes no more appends at this number of records, which bounds how many records a reader must skip.
@@ -42,6 +46,8 @@ impl Default for ShardLimits {
         Self {
             shard_inflight_bytes_max: 32 << 20,
             total_inflight_bytes_max: 256 << 20,
+            token_bytes_max: 512 << 20,
+            read_bytes_max: 512 << 20,
             entry_bytes_max: 1 << 20,
             entry_records_max: 4096,
             pipeline_bytes_min: 64 << 10,

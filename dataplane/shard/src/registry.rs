@@ -18,14 +18,14 @@ use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store};
 
 use super::{ShardHandle, ShardLimits};
-use crate::admission::Budget;
 use crate::faults::Faults;
+use crate::pod_budget::PodBudget;
 
 /// State that all shards of a process share.
 pub struct Shared {
     pub limits: ShardLimits,
     pub clock: Arc<dyn Clock>,
-    pub budget: Arc<Budget>,
+    pub budget: Arc<PodBudget>,
     pub store: Arc<dyn Store>,
     pub faults: Arc<Faults>,
     /// The retention period of each shard that expires by age.
@@ -183,7 +183,7 @@ impl ShardRegistry {
     ) -> Self {
         let shared = Shared {
             limits: limits.clamped(),
-            budget: Arc::new(Budget::new(limits.total_inflight_bytes_max)),
+            budget: Arc::new(PodBudget::new(&limits)),
             store: store.clone(),
             clock,
             faults: Faults::new(store.clone(), &settings.damage),
@@ -424,6 +424,16 @@ impl ShardRegistry {
             .unwrap_or_else(PoisonError::into_inner)
             .get(&uid)
             .cloned()
+    }
+
+    /// All shards that were used before.
+    pub(crate) fn handles(&self) -> Vec<Arc<ShardHandle>> {
+        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
+        shards.values().cloned().collect()
+    }
+
+    pub fn budget(&self) -> &PodBudget {
+        &self.shared.budget
     }
 
     /// Replaces the keys that decrypt records. A key rotation adds one.

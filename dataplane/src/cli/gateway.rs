@@ -11,6 +11,7 @@ use clap::builder::TypedValueParser as _;
 
 use super::standalone;
 use crate::cli::limit_args::LimitArgs;
+use crate::cli::memory_args::MemoryArgs;
 use crate::cli::server_units::parse_listen;
 use crate::cli::standalone::{AccessArgs, BoundArgs, ListenerArgs, ProcessArgs, TableArgs};
 use crate::cluster::{ClusterOptions, GatewayOptions};
@@ -33,6 +34,8 @@ pub(super) struct GatewayArgs {
     limits: LimitArgs,
     #[command(flatten)]
     bounds: BoundArgs,
+    #[command(flatten)]
+    memory: MemoryArgs,
     #[command(flatten)]
     process: ProcessArgs,
 
@@ -140,6 +143,7 @@ pub(super) fn run(args: GatewayArgs) -> Result<Outcome, Failure> {
         encryption_keys: args.access.encryption_keys.clone(),
         limits: args.limits.into_options(),
         bounds: args.bounds.into_options(),
+        memory: args.memory.budget(),
         log: args.process.log(),
         shutdown_grace: args.process.shutdown_grace,
     };

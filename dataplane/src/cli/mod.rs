@@ -20,6 +20,7 @@ mod gateway;
 mod get;
 mod kubectl;
 mod limit_args;
+mod memory_args;
 mod pipe;
 mod pods;
 mod put;

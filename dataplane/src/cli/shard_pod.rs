@@ -12,6 +12,7 @@ use clap::Args;
 use super::standalone;
 use crate::cli::gateway::ClusterArgs;
 use crate::cli::limit_args::LimitArgs;
+use crate::cli::memory_args::MemoryArgs;
 use crate::cli::server_units::{
     OptionalListen, parse_account_id, parse_listen, parse_optional_listen, parse_size_rate,
 };
@@ -68,6 +69,8 @@ pub(super) struct ShardArgs {
     #[command(flatten)]
     limits: LimitArgs,
     #[command(flatten)]
+    memory: MemoryArgs,
+    #[command(flatten)]
     process: ProcessArgs,
 }
 
@@ -83,7 +86,7 @@ pub(super) fn run(args: ShardArgs) -> Result<Outcome, Failure> {
         encryption_keys: args.encryption_keys,
         data_dir: args.storage.data_dir.clone(),
         limits: args.limits.into_options(),
-        storage: args.storage.into_options()?,
+        storage: args.storage.into_options(args.memory.budget())?,
         table_bytes_max: args.table_size.table_size_max,
         catch_up_rate: match args.catch_up_rate {
             LimitSetting::At(bytes) => Some(bytes),

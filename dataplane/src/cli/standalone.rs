@@ -11,9 +11,11 @@ use clap::{ArgMatches, Args};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::cli::limit_args::LimitArgs;
+use crate::cli::memory_args::MemoryArgs;
 use crate::cli::server_units::{
     OptionalListen, parse_account_id, parse_listen, parse_optional_listen,
 };
+use crate::memory_budget::MemoryBudget;
 use crate::standalone::StandaloneOptions;
 use crate::standalone::options::{
     Authentication, BoundOptions, ConsoleMode, ConsoleOptions, ScrubOptions, StorageOptions,
@@ -52,6 +54,8 @@ pub(super) struct StandaloneArgs {
     autoscaling: AutoscalingArgs,
     #[command(flatten)]
     bounds: BoundArgs,
+    #[command(flatten)]
+    memory: MemoryArgs,
     #[command(flatten)]
     process: ProcessArgs,
 }
@@ -276,7 +280,7 @@ pub(super) struct BoundArgs {
     )]
     max_connections: usize,
 
-    /// Maximum memory for request bodies; further requests wait until others finish
+    /// Maximum memory for request bodies; further requests wait until others finish, and puts beyond twice as much are throttled
     #[arg(long, value_name = "SIZE", env = "ANABRANCH_MAX_INFLIGHT_BYTES", default_value = "256MiB", value_parser = parse_bytes)]
     max_inflight_bytes: u64,
 
@@ -415,7 +419,10 @@ impl StandaloneArgs {
             encryption_keys: self.access.encryption_keys,
             limits: self.limits.into_options(),
             bounds: self.bounds.into_options(),
-            storage: self.storage.for_single_server().into_options()?,
+            storage: self
+                .storage
+                .for_single_server()
+                .into_options(self.memory.budget())?,
             log: self.process.log(),
             shutdown_grace: self.process.shutdown_grace,
             worker_threads: self.process.worker_threads,
@@ -509,7 +516,7 @@ impl StorageArgs {
         self
     }
 
-    pub(super) fn into_options(self) -> Result<StorageOptions, Failure> {
+    pub(super) fn into_options(self, memory: MemoryBudget) -> Result<StorageOptions, Failure> {
         let minimum = StorageOptions::reserve_bytes_min();
         if let Some(bytes) = self.reserve_bytes.filter(|bytes| *bytes < minimum) {
             return Err(Failure::usage(format!(
@@ -518,6 +525,7 @@ impl StorageArgs {
             )));
         }
         Ok(StorageOptions {
+            memory,
             tail_cache_bytes: self.tail_cache_bytes,
             block_cache_bytes: self.block_cache_bytes,
             reserve_bytes: self.reserve_bytes,

@@ -9,7 +9,10 @@ use anabranch_catalog_kube::{
 };
 use anabranch_console::TokenReviewer;
 use anabranch_domain::access::Caller;
-use anabranch_gateway::{BodyBudget, Gateway, Metrics, Services, Subscriptions, store_positions};
+use anabranch_gateway::{
+    BodyBudget, Gateway, Metrics, PutAdmission, ResponseBudget, Services, Subscriptions,
+    store_positions,
+};
 use anabranch_net::{
     CertificateMetrics, ClientTimeouts, Connections, Connector, TlsFiles, WatchedFile,
     connector_for,
@@ -77,13 +80,14 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let connections = Connections::new(options.bounds.connections, timeouts, stop_requests);
     let authenticator =
         create_authenticator(&options, &services, &client, &state_cache, &process).await?;
+    let body_bytes = (options.memory).gateway_bodies(options.bounds.inflight_request_bytes);
     let gateway = Arc::new(Gateway {
         admin_key: None,
         services: Arc::clone(&services),
         authenticator,
-        bodies: BodyBudget::new(
-            usize::try_from(options.bounds.inflight_request_bytes).unwrap_or(usize::MAX),
-        ),
+        bodies: BodyBudget::new(body_bytes),
+        puts: PutAdmission::new(body_bytes),
+        responses: ResponseBudget::new(options.memory.reads()),
         bounds: bounds(&services),
         body_time_limit: options.bounds.request_body_timeout,
     });

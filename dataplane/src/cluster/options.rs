@@ -9,7 +9,8 @@ use anabranch_net::InternalTlsOptions;
 use anabranch_process::LogOptions;
 
 use crate::standalone::options::{
-    Authentication, BoundOptions, ConsoleOptions, LimitOptions, StorageOptions, TlsOptions,
+    Authentication, BoundOptions, ConsoleOptions, LimitOptions, MemoryBudget, StorageOptions,
+    TlsOptions,
 };
 use crate::standalone::web_identity::WebIdentityOptions;
 
@@ -67,6 +68,7 @@ pub struct GatewayOptions {
     pub encryption_keys: Option<PathBuf>,
     pub limits: LimitOptions,
     pub bounds: BoundOptions,
+    pub memory: MemoryBudget,
     pub log: LogOptions,
     /// How long a stop waits for requests in flight.
     pub shutdown_grace: Duration,

@@ -22,9 +22,11 @@ use anabranch_process::{
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
-    ShardSketches, StoreMetrics, Throttles, record_load_history,
+    StoreMetrics, Throttles, record_load_history,
 };
-use anabranch_shard_api::{KeyFile, KeyRotation, KnownAddresses, PodAddresses, RemoteShards};
+use anabranch_shard_api::{
+    KeyFile, KeyRotation, KnownAddresses, PodAddresses, RemoteShards, ShardTuning as _,
+};
 use anabranch_state::LocalStates;
 use anabranch_store::Store;
 use anyhow::Context;
@@ -44,8 +46,6 @@ use crate::standalone::limits::limits;
 use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, admin, bind, liveness};
 use crate::standalone::{retention, scrubbing};
 
-/// Maximum bytes of unacknowledged appends, over all shards of the pod.
-const INFLIGHT_BYTES_MAX: u64 = 256 << 20;
 /// Timeouts of the admin listener.
 const ADMIN_TIMEOUTS: ClientTimeouts = ClientTimeouts {
     request_head_max: Duration::from_secs(10),
@@ -182,24 +182,23 @@ fn served_shards(
         Arc::clone(store),
         ShardLimits {
             catch_up_bytes_per_sec: options.catch_up_rate,
-            ..shard_limits(&options.storage, INFLIGHT_BYTES_MAX)
+            ..shard_limits(&options.storage, options.storage.memory.appends())
         },
         keys.ring(),
         Arc::clone(&keeper.clock) as _,
         Arc::clone(peers),
     );
     let limits = limits(&options.limits);
+    shards.budget().register(metrics)?;
     let namespace = &options.cluster.namespace;
     let reporter = format!("{namespace}/{}/{:016x}", own.pod, own.node);
-    let served = Arc::new(ServedShards {
-        registry: Arc::new(shards),
-        meters: anabranch_shard::ShardMeters::new(reporter),
-        sketches: ShardSketches::new(&limits.shard),
-        histories: anabranch_shard::LoadHistories::default(),
-        throttles: Throttles::unlimited_until_configured(limits.shard),
-        metrics: ShardMetrics::register(metrics)?,
-        clock: Arc::new(SystemClock),
-    });
+    let served = Arc::new(ServedShards::new(
+        Arc::new(shards),
+        Throttles::unlimited_until_configured(limits.shard),
+        ShardMetrics::register(metrics)?,
+        reporter,
+        Arc::new(SystemClock),
+    ));
     served.export(metrics)?;
     Ok(served)
 }
@@ -290,8 +289,7 @@ async fn apply_shard_settings(
     let applying = async {
         let mut versions = catalog.subscribe();
         while versions.changed().await.is_ok() {
-            let throttles = &served.throttles;
-            throttles.set_limits(catalog.shard_limits(throttles.limits()));
+            served.set_limits(catalog.shard_limits(served.default_limits()));
             served
                 .registry
                 .set_async_durability(catalog.shards_with_async_durability());
@@ -379,6 +377,8 @@ async fn start_background_tasks(
         options.storage.retention_interval,
         ends.clone(),
     ));
+    let expiring = anabranch_shard::expire_tokens(Arc::clone(&served.registry));
+    tasks.spawn(ends.clone().run_until_cancelled_owned(expiring));
     tasks.spawn(record_load_history(
         Arc::clone(served),
         StateCache::new(Some(options.data_dir.clone())),

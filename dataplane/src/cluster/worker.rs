@@ -58,7 +58,7 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
         kinesis: Arc::clone(&kinesis),
         http: http_client()?,
         connections: anabranch_pipes::Connections::from_process().without_files(),
-        memory_limit: anabranch_pipes::memory_limit()?,
+        memory_limit: crate::memory_limit::of_pipes()?,
         function_url: Box::new(move |pipe| {
             format!("http://{}.{namespace}", function_object_name(pipe))
         }),

@@ -12,7 +12,7 @@ use anabranch_domain::{AccountId, InitialState, Region, ShardUid};
 use anabranch_gateway::{Metrics, Services, Subscriptions};
 use anabranch_process::{Clock, Entropy, StateCache, SystemClock, SystemEntropy};
 use anabranch_shard::{
-    ServedShards, ShardLimits, ShardMetrics, ShardRegistry, ShardSketches, StoreMetrics, Throttles,
+    ServedShards, ShardLimits, ShardMetrics, ShardRegistry, StoreMetrics, Throttles,
 };
 use anabranch_shard_api::{KeyFile, ShardClient, StateClient};
 use anabranch_state::{LocalStates, Restore};
@@ -115,25 +115,25 @@ pub(super) async fn assemble_on(
         account,
         limits.clone(),
     )?;
+    let inflight_bytes = (storage.memory).server_bodies(options.bounds.inflight_request_bytes);
     let shards = ShardRegistry::new(
         Arc::clone(&store),
-        shard_limits(&options.storage, options.bounds.inflight_request_bytes),
+        shard_limits(storage, inflight_bytes),
         keys.ring(),
         Arc::clone(&guarded),
     );
+    shards.budget().register(&registry)?;
     let stored = stored_shards(&catalog.snapshot());
     keeper.resume(&shards, &stored).await;
     let recalled = shards.recall_faults(&stored).await;
     recalled.context("read the list of damaged entries")?;
-    let served = Arc::new(ServedShards {
-        registry: Arc::new(shards),
-        meters: anabranch_shard::ShardMeters::new("standalone".to_owned()),
-        sketches: ShardSketches::new(&limits.shard),
-        histories: anabranch_shard::LoadHistories::default(),
-        throttles: Throttles::new(limits.shard),
-        metrics: ShardMetrics::register(&registry)?,
-        clock: Arc::clone(&clock),
-    });
+    let served = Arc::new(ServedShards::new(
+        Arc::new(shards),
+        Throttles::new(limits.shard),
+        ShardMetrics::register(&registry)?,
+        "standalone".to_owned(),
+        Arc::clone(&clock),
+    ));
     served.export(&registry)?;
     let states = Arc::new(LocalStates::new(
         Arc::clone(&served.registry),
@@ -213,11 +213,16 @@ pub(crate) fn restore_tables(account: &Account, table_bytes_max: u64) -> Arc<dyn
     })
 }
 
-pub(crate) fn shard_limits(storage: &StorageOptions, inflight_bytes: u64) -> ShardLimits {
+pub(crate) fn shard_limits(storage: &StorageOptions, inflight_bytes: usize) -> ShardLimits {
+    let (memory, defaults) = (storage.memory, ShardLimits::default());
     ShardLimits {
-        tail_cache_bytes_max: to_usize(storage.tail_cache_bytes),
-        total_inflight_bytes_max: to_usize(inflight_bytes),
-        ..ShardLimits::default()
+        tail_cache_bytes_max: memory.tail_cache(storage.tail_cache_bytes),
+        total_inflight_bytes_max: inflight_bytes,
+        // One stalled shard must not take the room of all.
+        shard_inflight_bytes_max: defaults.shard_inflight_bytes_max.min(inflight_bytes / 2),
+        token_bytes_max: memory.tokens(),
+        read_bytes_max: memory.reads(),
+        ..defaults
     }
 }
 
@@ -237,8 +242,4 @@ async fn token_key(store: &dyn Store, entropy: &dyn Entropy) -> anyhow::Result<T
     set.put_critical(Family::Catalog, key, secret.to_vec());
     commit(store, set).await.context("store the token key")?;
     Ok(TokenKey::new(&secret))
-}
-
-fn to_usize(bytes: u64) -> usize {
-    usize::try_from(bytes).unwrap_or(usize::MAX)
 }

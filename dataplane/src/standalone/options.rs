@@ -11,6 +11,7 @@ use anabranch_process::LogOptions;
 use anabranch_store_rocksdb::RocksOptions;
 
 use super::web_identity::WebIdentityOptions;
+pub(crate) use crate::memory_budget::MemoryBudget;
 
 /// The settings of one `anabranch standalone` process.
 #[derive(Debug, Clone, PartialEq)]
@@ -184,6 +185,8 @@ pub struct BoundOptions {
 /// Memory and disk usage of the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StorageOptions {
+    /// Lowers the caches below, if they have their default sizes.
+    pub memory: MemoryBudget,
     /// Bytes of memory for the newest entries of all shards. Consumers near the tip then read without disk access.
     pub tail_cache_bytes: u64,
     /// Bytes of memory for blocks of older entries.

@@ -13,8 +13,8 @@ use anabranch_consumers::{ConsumerLag, ConsumerMonitor, known_lags};
 use anabranch_crds::DesiredStream;
 use anabranch_domain::AccountId;
 use anabranch_gateway::{
-    AdminKey, Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, Services,
-    store_positions,
+    AdminKey, Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, PutAdmission,
+    ResponseBudget, Services, store_positions,
 };
 use anabranch_net::{
     CertificateMetrics, ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile,
@@ -160,6 +160,9 @@ impl RunningServer {
             options.storage.retention_interval,
             self.stop_background.clone(),
         ));
+        let expiring = anabranch_shard::expire_tokens(Arc::clone(&components.served.registry));
+        let stop = self.stop_background.clone();
+        self.tasks.spawn(stop.run_until_cancelled_owned(expiring));
         self.tasks.spawn(record_load_history(
             Arc::clone(&components.served),
             StateCache::new(Some(options.data_dir.clone())),
@@ -196,6 +199,7 @@ impl RunningServer {
         desired_streams: Vec<DesiredStream>,
     ) -> anyhow::Result<()> {
         let services = &components.services;
+        let shards = Arc::clone(&components.served.registry);
         let autoscaler = Autoscaler::new(
             Arc::clone(&services.catalog),
             Arc::clone(&components.served) as Arc<dyn ShardTuning>,
@@ -204,7 +208,8 @@ impl RunningServer {
             StateCache::new(Some(options.data_dir.clone())),
             ScalingMetrics::register(&components.registry)?,
         )
-        .with_lags(Arc::clone(&self.lags));
+        .with_lags(Arc::clone(&self.lags))
+        .with_overload(move || shards.budget().overloaded_for());
         self.tasks
             .spawn(autoscaler.run(self.stop_background.clone()));
         Ok(())
@@ -396,14 +401,17 @@ fn gateway(
         let path = options.data_dir.join(admin_key::FILE);
         warn!(path = %path.display(), %error, "no admin key, so pipes cannot be changed");
     });
+    let shards = Arc::clone(&components.served.registry);
+    let memory = options.storage.memory;
+    let body_bytes = memory.server_bodies(options.bounds.inflight_request_bytes);
     Gateway {
         admin_key: (secret.ok()).map(|secret| AdminKey::new(&secret, options.clock_skew_max)),
         services: Arc::clone(&components.services),
         authenticator,
         bounds: bounds(&components.services),
-        bodies: BodyBudget::new(
-            usize::try_from(options.bounds.inflight_request_bytes).unwrap_or(usize::MAX),
-        ),
+        bodies: BodyBudget::new(body_bytes),
+        puts: PutAdmission::new(body_bytes).with_listener(move || shards.budget().note_throttled()),
+        responses: ResponseBudget::new(memory.reads()),
         body_time_limit: options.bounds.request_body_timeout,
     }
 }

@@ -13,7 +13,7 @@ use anabranch_catalog::autoscaler::{
 use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_crds::DataStream;
 use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_domain::autoscale::{Policy, Sketches, WriteLimits};
+use anabranch_domain::autoscale::{Overloaded, Policy, Sketches, WriteLimits};
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{ShardId, StreamUid, Timestamp};
 use anabranch_process::Clock;
@@ -28,6 +28,7 @@ use super::observe::{MeasuredShard, Observer};
 use super::prometheus::Prometheus;
 use super::status_cache::{StatusCache, StreamReport};
 use super::{policy, status};
+use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity};
 use crate::failures::Failures;
 use crate::pools::FreeCapacity;
@@ -35,6 +36,8 @@ use crate::streams::PlacementSpec;
 
 /// Histories are persisted in the status of the `DataStream`, so a short interval would load the Kubernetes API.
 const PERSIST_INTERVAL: Duration = Duration::from_mins(5);
+/// An older report does not say which pods are overloaded.
+const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
 /// In the text of a failure.
 const WORK: &str = "starting a reshard of the autoscaler";
 
@@ -46,6 +49,7 @@ pub struct Autoscaling {
     failures: Arc<Failures>,
     status_cache: Arc<StatusCache>,
     capacities: Arc<FreeCapacity>,
+    disks: Arc<DiskMonitor>,
     lags: Arc<ConsumerLags>,
     metrics: AutoscalingMetrics,
     observer: Observer,
@@ -59,6 +63,7 @@ struct ScaledStream<'a> {
     policy: Policy,
     limits: WriteLimits,
     shards: BTreeMap<ShardId, MeasuredShard>,
+    overloaded: Option<Overloaded>,
 }
 
 /// What the streams share, so that each reshard leaves less for the streams after it.
@@ -83,7 +88,7 @@ impl Autoscaling {
         prometheus: Option<Prometheus>,
         pods: Arc<RemoteShards>,
         status_cache: Arc<StatusCache>,
-        capacities: Arc<FreeCapacity>,
+        (capacities, disks): (Arc<FreeCapacity>, Arc<DiskMonitor>),
         lags: Arc<ConsumerLags>,
         metrics: AutoscalingMetrics,
     ) -> Self {
@@ -94,6 +99,7 @@ impl Autoscaling {
             failures,
             status_cache,
             capacities,
+            disks,
             lags,
             metrics,
             observer: Observer::new(prometheus, pods),
@@ -177,8 +183,17 @@ impl Autoscaling {
             };
             Some((id, measured))
         });
+        let shards: BTreeMap<_, _> = open.collect();
+        let report = self.disks.latest();
+        let report = report.filter(|it| it.finished_at.elapsed() < DISK_REPORT_AGE_MAX);
+        let overloaded = report.and_then(|report| {
+            let pods = shards.values().flat_map(|it| &it.pods);
+            let pods = pods.filter(|pod| report.is_overloaded(pod, Overloaded::AFTER));
+            pods.min().cloned().map(Overloaded::Pod)
+        });
         Some(ScaledStream {
-            shards: open.collect(),
+            shards,
+            overloaded,
             object,
             stream,
             policy,
@@ -271,6 +286,7 @@ impl ScaledStream<'_> {
             policy: self.policy.clone(),
             limits: self.limits,
             headroom: headroom(snapshot, &self.stream, free.account_shards, free_shards),
+            overloaded: self.overloaded.clone(),
             is_dry_run: policy::settings(self.object).is_dry_run(),
         }
     }

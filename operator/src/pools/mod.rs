@@ -9,6 +9,7 @@ mod free_capacity;
 mod metrics;
 mod observe;
 mod occupancy;
+mod overload;
 pub mod placement;
 mod plan;
 mod reconcile;
@@ -23,7 +24,8 @@ mod relocation_test;
 #[cfg(test)]
 pub(crate) use claims::fixture as claim_fixture;
 pub use claims::{
-    has_volume, is_unread_restore, listed_streams, lists_stream, pod_of_claim, shard_pod_of,
+    has_list_from_backup, has_volume, is_unread_restore, listed_streams, lists_stream,
+    pod_of_claim, shard_pod_of,
 };
 pub use free_capacity::FreeCapacity;
 pub use metrics::PoolMetrics;

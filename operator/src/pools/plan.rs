@@ -94,8 +94,9 @@ pub(super) fn candidate_count(observed: &ObservedPool) -> u32 {
 
 fn limits(observed: &ObservedPool) -> PoolLimits {
     let (pods_min, pods_max) = observed.pool.spec.bounds();
+    let for_load = observed.pool.status.as_ref().and_then(|it| it.overload);
     PoolLimits {
-        pods_min,
+        pods_min: for_load.map_or(pods_min, |it| it.pods.min(pods_max).max(pods_min)),
         pods_max,
         shards_per_pod: observed.pool.spec.pods.shards_per_pod,
     }

@@ -1,11 +1,11 @@
 //! Reconciles all pools: observes them, plans, applies the plan and writes their status.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
+use anabranch_catalog_kube::{Assignment, KubernetesCatalog, with_causes};
 use anabranch_crds::condition::{
     Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find,
 };
@@ -27,7 +27,8 @@ use super::claim_writes::LISTING_STREAMS;
 use super::free_capacity::FreeCapacity;
 use super::metrics::PoolMetrics;
 use super::observe::{ObservedPool, observe};
-use super::placement::Candidate;
+use super::overload::{GROW_AFTER, LoadPlan, PoolLoad, plan_for_load};
+use super::placement::{Candidate, Occupancy, PodHealth};
 use super::plan::{Plan, candidate_count, current_pods, plan};
 use super::replacement::{desired_class, is_class_changed, is_outdated};
 use super::status::{Outcome, VolumeState};
@@ -35,7 +36,7 @@ use super::volumes::{VolumeExpansion, volume_expansion};
 use super::{apply, status, volumes};
 use crate::apply_cache::ApplyCache;
 use crate::disks::{DiskMonitor, DiskReport};
-use crate::events::{EventRecorder, condition_events};
+use crate::events::{EventMessage, EventRecorder, Severity, condition_events};
 use crate::failures::{Failures, overrule};
 use crate::health::HealthMonitor;
 use crate::recovery::without_used_children;
@@ -46,6 +47,7 @@ use crate::streams::PlacementSpec;
 const FIELD_MANAGER: &str = "anabranch-operator-pools";
 /// In the text of a failure.
 const READING: &str = "reading the ShardPool";
+const PLACING_CHILDREN: &str = "assigning child shards to pods";
 const WRITING_STATUS: &str = "writing the status";
 
 /// Disks from an older report count as unknown.
@@ -270,10 +272,10 @@ pub async fn reconcile(
     let all_pods: Vec<_> = all_pods.collect();
     for (observed, own_pods) in observed.into_iter().zip(&all_pods) {
         let name = observed.pool.name_any();
-        if let Some(report) = &disk_report {
-            pools.list_streams(&observed, report).await;
-        }
-        let plan = pools.plan(&observed, own_pods, &all_pods);
+        let mut plan = pools.plan(&observed, own_pods, &all_pods);
+        pools
+            .list_streams(&observed, disk_report.as_deref(), &mut plan.placements)
+            .await;
         let outcome = reconcile_pool(pools, &observed, &plan, &snapshot).await;
         if outcome == Outcome::Paused {
             free_capacity.insert(name.clone(), 0);
@@ -281,7 +283,8 @@ pub async fn reconcile(
             pools.metrics.count(&name, &plan.moves);
             free_capacity.insert(name.clone(), plan.free_replicas);
         }
-        let conditions = match write_status(pools, &observed, &plan, &outcome).await {
+        let for_load = load_plan(&observed, &plan, own_pods, disk_report.as_deref());
+        let conditions = match write_status(pools, &observed, (&plan, for_load), &outcome).await {
             Ok(conditions) => conditions,
             Err(failure) => {
                 warn!(pool = name, %failure, "status of pool not written, retrying");
@@ -297,7 +300,7 @@ pub async fn reconcile(
         };
         all_conditions.insert(name, conditions);
     }
-    for work in [READING, LISTING_STREAMS, WRITING_STATUS] {
+    for work in [READING, LISTING_STREAMS, PLACING_CHILDREN, WRITING_STATUS] {
         pools.failures.end_round(work, start);
     }
     pools.free_capacity.set(free_capacity);
@@ -387,7 +390,17 @@ async fn apply_pool(
         let applied = apply_set(pools, observed, &desired).await;
         set = Some(applied.context("apply the StatefulSet")?);
     }
-    let placements = without_used_children(&*pools.remote, snapshot, &plan.placements).await;
+    let (placements, held) =
+        without_used_children(&*pools.remote, snapshot, &plan.placements).await;
+    for it in held {
+        warn!(stream = %it.stream, reason = it.reason, "child shards not assigned to pods, retrying");
+        pools.failures.record(
+            Some(it.stream.as_str()),
+            PLACING_CHILDREN,
+            &it.reason,
+            Instant::now(),
+        );
+    }
     let assigned = assign_pods(pools, snapshot, &placements).await;
     assigned.context("assign shards to pods")?;
     let removed = pools.remove_volumes(observed, plan).await;
@@ -412,10 +425,37 @@ async fn apply_set(
     }
 }
 
+fn load_plan(
+    observed: &ObservedPool,
+    plan: &Plan,
+    own: &PoolPods,
+    report: Option<&DiskReport>,
+) -> LoadPlan {
+    let pods = current_pods(observed);
+    let current = || own.candidates.iter().take(pods as usize);
+    let open = (observed.shards.iter()).filter(|it| it.occupancy != Occupancy::Closed);
+    let used: BTreeSet<_> = open.flat_map(|it| &it.replicas).collect();
+    let is_overloaded = |pod: &PodName| report.is_some_and(|it| it.is_overloaded(pod, GROW_AFTER));
+    let load = PoolLoad {
+        overloaded: (current().map(|it| it.pod.clone()).filter(is_overloaded)).collect(),
+        write_bytes_per_second: observed.shards.iter().map(|it| it.load).sum(),
+        pods,
+        bounds: observed.pool.spec.bounds(),
+        is_balanced: own.is_steady
+            && plan.pods == pods
+            && plan.placements.is_empty()
+            && plan.moves.moving_shards == 0
+            && current().all(|it| it.health == PodHealth::Up),
+        has_idle_pod: current().any(|it| !used.contains(&it.pod)),
+    };
+    let before = observed.pool.status.as_ref().and_then(|it| it.overload);
+    plan_for_load(&load, before, SystemClock.now())
+}
+
 async fn write_status(
     pools: &PoolController,
     observed: &ObservedPool,
-    plan: &Plan,
+    (plan, for_load): (&Plan, LoadPlan),
     outcome: &Outcome,
 ) -> anyhow::Result<Vec<Condition>> {
     let pool = &observed.pool;
@@ -425,7 +465,28 @@ async fn write_status(
     add_failure(pools, pool, &mut status.conditions, now);
     let previous = pool.status.as_ref();
     let previous = previous.map_or(&[][..], |status| &status.conditions);
+    let is_applied = matches!(outcome, Outcome::Applied { .. });
+    if is_applied {
+        status.overload = for_load.kept;
+    }
+    let kind = ConditionType::ScalingLimited;
+    let is_limited = find(&status.conditions, kind).map(|it| it.status);
+    if let Some(text) = (for_load.limit).filter(|_| is_limited != Some(ConditionStatus::True)) {
+        let update = ConditionUpdate::holds(kind, Reason::LimitReached, text);
+        let generation = pool.metadata.generation;
+        overrule(&mut status.conditions, previous, update, generation, now);
+    }
     apply::write_status(&pools.api(), pool, &status).await?;
+    if let Some(text) = for_load.growth.filter(|_| is_applied) {
+        info!(pool = pool.name_any(), reason = text, "adding pods");
+        let message = EventMessage {
+            severity: Severity::Normal,
+            reason: "PodsOverloaded".to_owned(),
+            action: "Autoscale".to_owned(),
+            text,
+        };
+        pools.events.emit(&pool.object_ref(&()), message);
+    }
     for message in condition_events(previous, &status.conditions) {
         pools.events.emit(&pool.object_ref(&()), message);
     }
@@ -493,19 +554,22 @@ async fn assign_pods(
     snapshot: &Snapshot,
     placements: &[(ShardUid, Vec<PodName>)],
 ) -> anyhow::Result<()> {
-    for (uid, assigned_pods) in placements {
-        let found = snapshot.streams.values().find_map(|stream| {
-            let shard = stream.shards.values().find(|shard| shard.uid == *uid)?;
-            Some((stream.name.clone(), shard.id, shard.replicas.clone()))
-        });
-        if let Some((stream, shard, from)) = found {
-            pools
-                .catalog
-                .assign_replicas(&stream, shard, &from, assigned_pods)
-                .await?;
-            let pods: Vec<_> = assigned_pods.iter().map(PodName::as_str).collect();
-            info!(%stream, %shard, ?pods, "assigned shard to pods");
-        }
+    let placements: HashMap<_, _> = placements.iter().map(|(uid, pods)| (uid, pods)).collect();
+    let mut assignments = Vec::new();
+    for stream in snapshot.streams.values().filter(|_| !placements.is_empty()) {
+        assignments.extend(stream.shards.values().filter_map(|shard| {
+            Some(Assignment {
+                stream: &stream.name,
+                shard: shard.id,
+                from: &shard.replicas,
+                to: placements.get(&shard.uid)?,
+            })
+        }));
+    }
+    pools.catalog.assign_replicas(&assignments).await?;
+    for it in assignments {
+        let pods: Vec<_> = it.to.iter().map(PodName::as_str).collect();
+        info!(stream = %it.stream, shard = %it.shard, ?pods, "assigned shard to pods");
     }
     Ok(())
 }

@@ -147,7 +147,7 @@ fn unless_stalled(
         format!("no replica can move, because {}", cause.message),
     );
     match &plan.replacement.progress {
-        // Whoever waits for the end of that change must go on waiting.
+        // The condition stays true, because clients wait for the end of that change.
         Some(change) => ConditionUpdate::holds(kind, progress.reason, format!("{change}; {text}")),
         None => ConditionUpdate::does_not_hold(kind, cause.reason, text),
     }
@@ -454,6 +454,7 @@ pub(super) fn status(
             .as_ref()
             .and_then(|it| it.orphaned_logs.clone()),
         observed_generation: generation,
+        overload: known.overload,
         conditions,
         pods: plan.pods,
         ready_pods: ready,

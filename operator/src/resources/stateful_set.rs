@@ -223,6 +223,8 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         "env": [
             { "name": "POD_NAME", "valueFrom": { "fieldRef": { "fieldPath": "metadata.name" } } },
             { "name": "ANABRANCH_LOG_FORMAT", "value": settings.log_format.to_string() },
+            // glibc keeps freed memory for each thread, so a pod would need more of it on a node with more cores.
+            { "name": "MALLOC_ARENA_MAX", "value": "4" },
         ],
         "ports": [
             { "name": "shard", "containerPort": settings.port, "protocol": "TCP" },

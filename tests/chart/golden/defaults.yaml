@@ -875,6 +875,7 @@ spec:
             - --state-dir=/var/run/anabranch
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}

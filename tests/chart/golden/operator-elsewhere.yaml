@@ -255,6 +255,15 @@ data:
               summary: 'Stream {{ $labels.stream }} throttles {{ $value | humanizePercentage }} of its records'
               runbook: docs/runbooks/throttling.md
               console: '/console/streams/{{ $labels.stream }}'
+          - alert: AnabranchOverloaded
+            expr: |
+              sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_records_total[1m])) > 0
+                or sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_requests_total[1m])) > 0
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: '{{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is overloaded, and throttles requests ({{ $labels.cause }})'
+              runbook: docs/runbooks/overloaded.md
           - alert: AnabranchIteratorAge
             expr: stream:anabranch_iterator_age_seconds:p99 > 300
             for: 5m
@@ -981,6 +990,7 @@ spec:
             - --state-dir=/var/run/anabranch
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
@@ -1068,7 +1078,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 979389909b8007b579ea782516abbdd24203ee3c060640687f611ea40afd4124
+        checksum/config: 188a65b7c2bfb6fa5d2edcbddbaf9367f1a08f444552a40e50e816db54d63c99
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

@@ -873,6 +873,7 @@ spec:
             - --max-connections=4096
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
@@ -1302,6 +1303,15 @@ spec:
             summary: 'Stream {{ $labels.stream }} throttles {{ $value | humanizePercentage }} of its records'
             runbook: docs/runbooks/throttling.md
             console: '/console/streams/{{ $labels.stream }}'
+        - alert: AnabranchOverloaded
+          expr: |
+            sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_records_total[1m])) > 0
+              or sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_requests_total[1m])) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: '{{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is overloaded, and throttles requests ({{ $labels.cause }})'
+            runbook: docs/runbooks/overloaded.md
         - alert: AnabranchIteratorAge
           expr: stream:anabranch_iterator_age_seconds:p99 > 300
           for: 5m

@@ -78,6 +78,8 @@ spec:
             {{- end }}
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: {{ .Values.logFormat }}}
+            {{- /* glibc keeps freed memory for each thread, so a gateway would need more of it on a node with more cores. */}}
+            - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: {{ include "anabranch.fullname" . }}-token-key}
             {{- if .Values.credentials.create }}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: {{ include "anabranch.credentials" . }}}

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::DesiredStream;
-use anabranch_domain::autoscale::{PersistedHistory, Plan, Reading, WriteLimits};
+use anabranch_domain::autoscale::{Overloaded, PersistedHistory, Plan, Reading, WriteLimits};
 use anabranch_domain::catalog::{SetShardBoundaries, Shard, Snapshot, Stream};
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::{HashKey, StreamUid, Timestamp};
@@ -41,6 +41,8 @@ pub struct Autoscaler {
     persist_schedule: PersistSchedule,
     shards: Arc<dyn ShardTuning>,
     lags: Arc<ConsumerLags>,
+    overloaded_for: Box<dyn Fn() -> Duration + Send + Sync>,
+    is_overloaded: bool,
     metrics: ScalingMetrics,
     streams: HashMap<StreamUid, StreamAutoscaler>,
     /// Streams with a hot key that is already logged.
@@ -76,6 +78,8 @@ impl Autoscaler {
             persist_schedule: PersistSchedule::new(PERSIST_INTERVAL, now),
             shards,
             lags: Arc::default(),
+            overloaded_for: Box::new(|| Duration::ZERO),
+            is_overloaded: false,
             metrics,
             streams: streams.collect(),
             logged_hot_keys: HashSet::new(),
@@ -87,6 +91,15 @@ impl Autoscaler {
     #[must_use]
     pub fn with_lags(self, lags: Arc<ConsumerLags>) -> Self {
         Self { lags, ..self }
+    }
+
+    /// Splits no shards for their load while the server is overloaded. `duration` says for how long it has been.
+    #[must_use]
+    pub fn with_overload(self, duration: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
+        Self {
+            overloaded_for: Box::new(duration),
+            ..self
+        }
     }
 
     /// Runs until `stop` is cancelled, then persists the histories.
@@ -104,6 +117,15 @@ impl Autoscaler {
     }
 
     async fn scale_all(&mut self) {
+        let is_overloaded = (self.overloaded_for)() >= Overloaded::AFTER;
+        match (
+            std::mem::replace(&mut self.is_overloaded, is_overloaded),
+            is_overloaded,
+        ) {
+            (false, true) => warn!("server overloaded: puts are throttled, and no shard is split"),
+            (true, false) => info!("server no longer overloaded"),
+            _ => {}
+        }
         let snapshot = self.catalog.snapshot();
         let mut account = snapshot.shards_left();
         let streams = snapshot.streams.values();
@@ -200,6 +222,7 @@ impl Autoscaler {
             policy,
             limits,
             headroom: headroom(snapshot, stream, account, None),
+            overloaded: self.is_overloaded.then_some(Overloaded::Server),
             is_dry_run: settings.is_dry_run(),
         })
     }

@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use anabranch_domain::autoscale::{
-    Headroom, History, PersistedHistory, Plan, Policy, Reading, Sketches, StreamLoads, WriteLimits,
-    decide, next_merge_at, shards_to_sketch,
+    Headroom, History, Overloaded, PersistedHistory, Plan, Policy, Reading, Sketches, StreamLoads,
+    WriteLimits, decide, next_merge_at, shards_to_sketch,
 };
 use anabranch_domain::catalog::{SetShardBoundaries, Shard, Stream};
 use anabranch_domain::{ShardId, Timestamp};
@@ -30,6 +30,8 @@ pub struct ScalingTarget<'a> {
     /// Limits of one shard.
     pub limits: WriteLimits,
     pub headroom: Headroom,
+    /// A process of the stream that throttles puts because it is full.
+    pub overloaded: Option<Overloaded>,
     /// Decide, but do not reshard.
     pub is_dry_run: bool,
 }
@@ -129,6 +131,9 @@ impl StreamAutoscaler {
             ..observation.loads
         };
         let mut plan = decide(policy, &loads, sketches, &self.history, now);
+        if let Some(what) = &target.overloaded {
+            plan = plan.while_overloaded(what.clone());
+        }
         if plan.is_empty() && plan.hold.is_none() {
             let is_current = |(found_at, at): &(Timestamp, Option<Timestamp>)| {
                 (*found_at..found_at.plus(NEXT_MERGE_INTERVAL)).contains(&now)

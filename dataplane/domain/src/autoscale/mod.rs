@@ -43,6 +43,7 @@ mod history;
 mod hot_key;
 mod loads;
 mod merging;
+mod overloaded;
 mod persisted;
 mod plan;
 mod policy;
@@ -60,6 +61,7 @@ use std::time::Duration;
 
 pub use history::History;
 pub use loads::{Headroom, ImplausibleReading, Reading, ShardLoad, StreamLoads, WriteLimits};
+pub use overloaded::Overloaded;
 pub use persisted::PersistedHistory;
 pub use plan::{
     Hold, HotKey, Limit, Merge, MergeReason, Minimum, Move, MoveReason, Plan, Split, SplitReason,

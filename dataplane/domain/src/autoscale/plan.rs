@@ -143,6 +143,8 @@ pub enum Hold {
     Unmeasured,
     /// Merges are due, but the lag of a consumer grows. Its name is known if it stores its position.
     LagGrows(Option<String>),
+    /// A process is full, not the shards.
+    Overloaded(super::Overloaded),
 }
 
 /// A limit that reduces a plan.
@@ -157,6 +159,8 @@ pub enum Limit {
     Account,
     /// The pods of the pool are full.
     Pool,
+    /// The single server is overloaded.
+    Server,
     /// A consumer is falling behind, and a split has not helped it, or its records have one key.
     Consumer,
 }

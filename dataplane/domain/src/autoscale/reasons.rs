@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::Overloaded;
 use super::plan::{
     Hold, HotKey, Limit, Merge, MergeReason, Minimum, Move, MoveReason, Plan, Split, SplitReason,
 };
@@ -39,6 +40,14 @@ impl Plan {
         } else {
             OUT_OF_RANGE
         }
+    }
+
+    pub(super) fn is_for_low_load(&self) -> bool {
+        self.trigger() == LOW
+    }
+
+    pub(super) fn is_for_shard_count(&self) -> bool {
+        self.trigger() == OUT_OF_RANGE
     }
 
     /// The reason: one word, followed by details. At most `length` bytes.
@@ -168,6 +177,12 @@ impl fmt::Display for Hold {
             Self::Unmeasured => {
                 "some shards have no recent metrics, and shards are not merged without them"
             }
+            Self::Overloaded(Overloaded::Server) => {
+                "the server is overloaded, so shards are neither split nor merged"
+            }
+            Self::Overloaded(Overloaded::Pod(pod)) => {
+                return write!(f, "pod {pod} is overloaded, not the shards: it takes more pods in the ShardPool, and shards are not merged");
+            }
             Self::LagGrows(None) => "shards are not merged while the lag of a consumer grows",
             Self::LagGrows(Some(name)) => {
                 return write!(f, "shards are not merged while the lag of {name} grows");
@@ -189,6 +204,9 @@ impl fmt::Display for Limit {
             }
             Self::Pool => {
                 "the pods of the pool are full: increase maxReplicas or shardsPerPod of the ShardPool, or add nodes"
+            }
+            Self::Server => {
+                "the server is overloaded, and more shards do not help it: give it more CPU, memory or disk throughput, or use a cluster"
             }
             Self::Consumer => {
                 "a consumer is falling behind, and more shards do not help it: give it more workers, or make it faster"

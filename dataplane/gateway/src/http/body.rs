@@ -51,8 +51,21 @@ pub(crate) async fn read(
     }
 }
 
+/// Reads `body` and keeps nothing, so that its connection can take the next request.
+pub(crate) async fn discard(mut body: Body, time_limit: Duration) {
+    let reading = async {
+        let mut bytes = 0;
+        while bytes <= BODY_BYTES_MAX
+            && let Some(Ok(frame)) = body.frame().await
+        {
+            bytes += frame.data_ref().map_or(0, Bytes::len);
+        }
+    };
+    let _ = timeout(time_limit, reading).await;
+}
+
 /// The `Content-Length` of the body, or 0 without one.
-fn content_length(body: &Body) -> Result<usize, BodyError> {
+pub(crate) fn content_length(body: &Body) -> Result<usize, BodyError> {
     let hint = body.size_hint();
     let content_length = hint.exact().unwrap_or(hint.lower());
     usize::try_from(content_length)

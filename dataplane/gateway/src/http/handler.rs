@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_domain::access::Caller;
+use anabranch_process::Overload;
 use anabranch_wire::constraint::Bounds;
 use anabranch_wire::protocol::{self, Head};
 use anabranch_wire::service::{self, Service, ServiceCall};
@@ -28,6 +29,7 @@ use crate::aws_services;
 use crate::http::admission::BodyBudget;
 use crate::http::authenticate::Authenticator;
 use crate::http::body::BodyError;
+use crate::http::overload::{PutAdmission, ResponseBudget};
 use crate::operations;
 use crate::own_operations::{self, CatalogOperation, OwnOperation};
 use crate::routing::Invocation;
@@ -41,6 +43,8 @@ pub struct Gateway {
     pub admin_key: Option<AdminKey>,
     /// Memory budget for request bodies.
     pub bodies: BodyBudget,
+    pub puts: PutAdmission,
+    pub responses: ResponseBudget,
     /// Configurable limits on the members of a request.
     pub bounds: Bounds,
     /// Timeout for receiving a body.
@@ -121,9 +125,31 @@ impl Gateway {
         if head.method != "POST" {
             protocol::classify(head, &[]).map_err(or_other_service)?;
         }
+        let mut invocation = Invocation::of(&parts.headers);
+        let put = put_of(head);
+        let mut throttle = |(action, codec), cause: Overload| {
+            let error = self.throttled(cause.name());
+            (summary.action, summary.error) = (Some(action), Some(error.kind));
+            protocol::Response::error(codec, &error)
+        };
+        let mut admitted_put = None;
+        if let Some(put) = put {
+            let length = body::content_length(&body).map_err(body_error)?;
+            match self.puts.admit(length, &mut invocation) {
+                Ok(admitted) => admitted_put = Some(admitted),
+                Err(cause) => {
+                    body::discard(body, self.body_time_limit).await;
+                    return Err(throttle(put, cause));
+                }
+            }
+        }
+        let new_put = put.filter(|_| admitted_put.as_ref().is_some_and(|it| it.is_new));
         let admitted = body::read(body, &self.bodies, self.body_time_limit)
             .await
-            .map_err(body_error)?;
+            .map_err(|error| match (error, new_put) {
+                (BodyError::Busy, Some(put)) => throttle(put, Overload::Memory),
+                _ => body_error(error),
+            })?;
         // A form names its operation in the body, which may be compressed.
         let encoding = text(&parts.headers, header::CONTENT_ENCODING);
         let plain = aws_services::decompress(encoding, &admitted.bytes);
@@ -139,7 +165,7 @@ impl Gateway {
         let (action, codec) =
             protocol::classify(head, &admitted.bytes).map_err(or_other_service)?;
         summary.action = Some(action);
-        self.act(parts, action, codec, &admitted.bytes)
+        self.act(parts, (action, codec), &admitted.bytes, invocation)
             .await
             .map(|output| (codec, output))
             .map_err(|error| {
@@ -198,9 +224,9 @@ impl Gateway {
     async fn act(
         &self,
         parts: &Parts,
-        action: Action,
-        codec: Codec,
+        (action, codec): (Action, Codec),
         body: &Bytes,
+        invocation: Option<Invocation<'_>>,
     ) -> Result<operations::OperationOutput, ApiError> {
         let document = document(parts, body)?;
         let caller = self
@@ -208,9 +234,32 @@ impl Gateway {
             .authenticate(Service::Kinesis, parts, body, self.services.now())
             .map_err(|refusal| protocol::signature_refusal(codec, &document, refusal))?;
         let request = decode_within(action, codec, &document, self.bounds)?;
-        let invocation = Invocation::of(&parts.headers);
-        operations::dispatch(&self.services, &caller, codec, request, invocation).await
+        match operations::dispatch(&self.services, &caller, codec, request, invocation).await? {
+            operations::OperationOutput::Body(bytes) if action == Action::GetRecords => {
+                let counted = self.responses.admit(bytes);
+                let counted = counted.ok_or_else(|| self.throttled("responses"))?;
+                Ok(operations::OperationOutput::Body(counted))
+            }
+            output => Ok(output),
+        }
     }
+
+    /// Counts a request that this process has no room for, and returns its error.
+    fn throttled(&self, cause: &str) -> ApiError {
+        let throttled = &self.services.metrics.requests.overload_throttled;
+        throttled.with_label_values(&[cause]).inc();
+        ApiError::new(
+            ErrorKind::ProvisionedThroughputExceededException,
+            "Rate exceeded: the server is overloaded.",
+        )
+    }
+}
+
+/// The operation and codec of a `PutRecord` or `PutRecords` request, from its head alone.
+fn put_of(head: &Head<'_>) -> Option<(Action, Codec)> {
+    let is_put = |target: &str| target.ends_with(".PutRecord") || target.ends_with(".PutRecords");
+    head.target.filter(|target| is_put(target))?;
+    protocol::classify(head, b"{}").ok()
 }
 
 /// Whether an operation changes nothing.

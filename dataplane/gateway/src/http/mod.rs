@@ -8,6 +8,7 @@ mod admission;
 mod authenticate;
 mod body;
 mod handler;
+mod overload;
 mod request_id;
 mod respond;
 
@@ -15,4 +16,5 @@ pub use admin_key::AdminKey;
 pub use admission::BodyBudget;
 pub use authenticate::Authenticator;
 pub use handler::{Gateway, is_read_only};
+pub use overload::{PutAdmission, ResponseBudget};
 pub(crate) use request_id::RequestId;

@@ -18,6 +18,7 @@ pub struct RequestMetrics {
     successes: Arc<[OnceLock<SuccessSeries>]>,
     /// Open `SubscribeToShard` streams.
     pub subscriptions: IntGauge,
+    pub overload_throttled: IntCounterVec,
 }
 
 /// The series of successful requests of one operation.
@@ -53,7 +54,18 @@ impl RequestMetrics {
                 "anabranch_gateway_subscriptions",
                 "Open SubscribeToShard streams",
             )?,
+            overload_throttled: IntCounterVec::new(
+                Opts::new(
+                    "anabranch_overload_throttled_requests_total",
+                    "Requests that a gateway or server throttled because it is full, by cause (delay, memory, responses)",
+                ),
+                &["cause"],
+            )?,
         };
+        for cause in ["delay", "memory", "responses"] {
+            metrics.overload_throttled.with_label_values(&[cause]);
+        }
+        registry.register(Box::new(metrics.overload_throttled.clone()))?;
         registry.register(Box::new(metrics.requests.clone()))?;
         registry.register(Box::new(metrics.seconds.clone()))?;
         registry.register(Box::new(metrics.subscriptions.clone()))?;

@@ -1,9 +1,9 @@
-//! How much memory the process may use. The budget of its pipes follows from that.
+//! How much memory the process may use. Its budgets follow from that.
 
 use anabranch_client::command::parse_bytes;
 use anabranch_crds::quantity;
 
-const VARIABLE: &str = "ANABRANCH_PIPE_MEMORY_LIMIT";
+const PIPE_VARIABLE: &str = "ANABRANCH_PIPE_MEMORY_LIMIT";
 /// For a process without a limit.
 const LIMIT_DEFAULT: usize = 4 << 30;
 /// Also catches `512m`, which is half a byte in Kubernetes.
@@ -16,28 +16,30 @@ const LIMIT_FILES: [&str; 2] = [
     "/sys/fs/cgroup/memory/memory.limit_in_bytes",
 ];
 
-/// The value of `ANABRANCH_PIPE_MEMORY_LIMIT` is not a size.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{VARIABLE} is {0:?}: set it to a quantity of at least 16Mi, for example 1Gi")]
-pub struct InvalidMemoryLimit(String);
-
 /// `ANABRANCH_PIPE_MEMORY_LIMIT`, or else the limit of the container, in bytes.
-pub fn memory_limit() -> Result<usize, InvalidMemoryLimit> {
-    if let Some(text) = std::env::var_os(VARIABLE).filter(|it| !it.is_empty()) {
-        return parse(text.to_string_lossy().trim());
-    }
+pub(crate) fn of_pipes() -> anyhow::Result<usize> {
+    let Some(text) = std::env::var_os(PIPE_VARIABLE).filter(|it| !it.is_empty()) else {
+        return Ok(of_container());
+    };
+    let text = text.to_string_lossy();
+    let text = text.trim();
+    parse(text).map_err(|advice| anyhow::anyhow!("{PIPE_VARIABLE} is {text:?}: {advice}"))
+}
+
+/// In bytes.
+pub(crate) fn of_container() -> usize {
     let mut texts = LIMIT_FILES.iter().flat_map(std::fs::read_to_string);
     let limit = texts.find_map(|text| text.trim().parse::<usize>().ok());
     let limit = limit.filter(|limit| *limit < LIMIT_MAX);
-    Ok(limit.unwrap_or(LIMIT_DEFAULT))
+    limit.unwrap_or(LIMIT_DEFAULT)
 }
 
 /// A quantity of Kubernetes, or a size as in the flags.
-fn parse(text: &str) -> Result<usize, InvalidMemoryLimit> {
+pub(crate) fn parse(text: &str) -> Result<usize, &'static str> {
     let bytes = quantity::bytes(text).or_else(|| parse_bytes(text).ok().map(u128::from));
     let bytes = bytes.and_then(|bytes| usize::try_from(bytes).ok());
     let bytes = bytes.filter(|bytes| *bytes >= LIMIT_MIN);
-    bytes.ok_or_else(|| InvalidMemoryLimit(text.to_owned()))
+    bytes.ok_or("set it to a quantity of at least 16Mi, for example 1Gi")
 }
 
 #[cfg(test)]

@@ -1,0 +1,221 @@
+//! What all shards of a process share under overload: room for appends, for tokens and calls, and for reads.
+//!
+//! Invariant: only the first attempt of an append is throttled here, before any of it is stored.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use anabranch_domain::Record;
+use anabranch_domain::autoscale::Overloaded;
+use anabranch_domain::shard_state::{BytesByAge, RecentCalls, RetryWindow};
+use anabranch_process::{Admission, Overload};
+use anabranch_shard_api::{Append, ReadLimits, ServerProblem};
+use anabranch_store::StoreError;
+use bytes::Bytes;
+use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
+use tokio::time::{Instant, sleep};
+
+use crate::admission::Budget;
+use crate::{ShardHandle, ShardLimits, ShardRegistry};
+
+/// A third of the time after which a gateway sends an append again.
+const DELAY_TARGET: Duration = Duration::from_millis(500);
+/// Five such reads a second keep up with a shard at its write limit.
+const READ_BYTES_MIN: usize = 256 << 10;
+const TICK: Duration = Duration::from_secs(1);
+const TOKENS: &str = "tokens";
+
+#[derive(Debug)]
+pub struct PodBudget {
+    /// Its limit is four fifths of `append_bytes_max`.
+    pub(crate) appends: Admission,
+    pub(crate) append_bytes_max: usize,
+    token_bytes_max: usize,
+    /// Until the next tick.
+    tokens_left: AtomicUsize,
+    read_bytes_max: usize,
+    running_reads: AtomicUsize,
+    created: Instant,
+    throttled: IntCounterVec,
+    window_seconds: IntGauge,
+    window_bytes: IntGauge,
+}
+
+/// A read that counts as running until this is dropped.
+pub(crate) struct RunningRead<'a>(&'a AtomicUsize);
+
+impl PodBudget {
+    pub(crate) fn new(limits: &ShardLimits) -> Self {
+        let throttled = Opts::new(
+            "anabranch_overload_throttled_records_total",
+            "Records that a shard pod or server throttled because it is full, by cause (delay, memory, tokens)",
+        );
+        let gauge = |name, help| IntGauge::new(name, help).expect("the name is valid");
+        Self {
+            appends: Admission::new(limits.total_inflight_bytes_max / 5 * 4, DELAY_TARGET),
+            append_bytes_max: limits.total_inflight_bytes_max,
+            token_bytes_max: limits.token_bytes_max,
+            tokens_left: AtomicUsize::new(usize::MAX),
+            read_bytes_max: limits.read_bytes_max,
+            running_reads: AtomicUsize::new(0),
+            created: Instant::now(),
+            throttled: IntCounterVec::new(throttled, &["cause"]).expect("the names are valid"),
+            window_seconds: gauge(
+                "anabranch_retry_window_seconds",
+                "How long the shards of this process remember a call, so that its retry stores nothing twice",
+            ),
+            window_bytes: gauge(
+                "anabranch_retry_window_bytes",
+                "Memory of the remembered calls and append tokens",
+            ),
+        }
+    }
+
+    pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
+        for cause in [Overload::Delay.name(), Overload::Memory.name(), TOKENS] {
+            self.throttled.with_label_values(&[cause]);
+        }
+        registry.register(Box::new(self.throttled.clone()))?;
+        registry.register(Box::new(self.window_seconds.clone()))?;
+        registry.register(Box::new(self.window_bytes.clone()))
+    }
+
+    /// For how long this process has throttled puts because it is full.
+    pub fn overloaded_for(&self) -> Duration {
+        self.appends.overloaded_for()
+    }
+
+    /// Notes that the API of this process has throttled a put.
+    pub fn note_throttled(&self) {
+        self.appends.note_refused();
+    }
+
+    pub(crate) fn problem(&self) -> Option<ServerProblem> {
+        (self.overloaded_for() >= Overloaded::AFTER).then(|| {
+            ServerProblem::warning(
+                "The process is overloaded, and throttles puts that their shards have room for.".to_owned(),
+                "More shards do not help. Give it more CPU, memory or disk throughput. In a cluster, more pods help too.",
+            )
+        })
+    }
+
+    pub(crate) fn millis_at(&self, time: Instant) -> u64 {
+        u64::try_from((time - self.created).as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Whether the first attempt of `append` may go on to the shard of `handle`, whose budget is `shard`.
+    pub(crate) fn has_room_for(
+        &self,
+        handle: &ShardHandle,
+        shard: &Budget,
+        append: &mut Append,
+    ) -> bool {
+        let bytes = append.stored_len();
+        // A record is a slice of a message for many shards, and would keep all of it in memory.
+        if shard.is_stalled(self) {
+            append.records.iter_mut().for_each(copy_bytes);
+        }
+        // The shard is full then, not the pod.
+        if !shard.has_room_for(bytes) {
+            return false;
+        }
+        let Err(cause) = self.check(handle, bytes) else {
+            return true;
+        };
+        // A follower only names the leader.
+        if handle.check_leading().is_err() {
+            return true;
+        }
+        self.appends.note_refused();
+        let throttled = self.throttled.with_label_values(&[cause]);
+        throttled.inc_by(append.records.len() as u64);
+        false
+    }
+
+    fn check(&self, handle: &ShardHandle, bytes: usize) -> Result<(), &'static str> {
+        let fits = self.appends.check(bytes + Admission::OVERHEAD_BYTES);
+        fits.map_err(Overload::name)?;
+        // The entries of followers wait there too.
+        if let Err(StoreError::Overloaded { .. }) = handle.journal().store().admits(bytes) {
+            return Err(Overload::Memory.name());
+        }
+        let left = &self.tokens_left;
+        let taken = left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        taken.map(drop).map_err(|_| TOKENS)
+    }
+
+    /// Makes a read smaller if others run. The n-th gets 1/4n of the budget, so thirty fit.
+    pub(crate) fn share_read(&self, limits: ReadLimits) -> (ReadLimits, RunningRead<'_>) {
+        let running = self.running_reads.fetch_add(1, Relaxed) + 1;
+        let share = READ_BYTES_MIN.max(self.read_bytes_max / 4 / running);
+        let limits = ReadLimits {
+            bytes_max: limits.bytes_max.min(share),
+            ..limits
+        };
+        (limits, RunningRead(&self.running_reads))
+    }
+}
+
+impl Drop for RunningRead<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+fn copy_bytes(record: &mut Record) {
+    record.data = Bytes::copy_from_slice(&record.data);
+    record.partition_key = record.partition_key.as_deref().map(Into::into);
+}
+
+/// Ages the tokens and calls of all shards, and keeps them within their budget. Runs until dropped.
+pub async fn expire_tokens(shards: Arc<ShardRegistry>) {
+    let mut window = RecentCalls::AGE_MAX;
+    loop {
+        window = tick(&shards, window);
+        // Not an interval: ticks must never be less than a second apart.
+        sleep(TICK).await;
+    }
+}
+
+/// Returns the window of the next tick.
+fn tick(shards: &ShardRegistry, window: Duration) -> Duration {
+    let (mut ages, mut bytes) = (BytesByAge::default(), 0);
+    for shard in shards.handles() {
+        shard.journal().with_mut(|state| {
+            state.shard.recent.tick(window, &mut ages);
+            bytes += state.shard.recent.bytes();
+        });
+    }
+    let budget = shards.budget();
+    let next = RetryWindow::within(budget.token_bytes_max, &ages);
+    budget.tokens_left.store(next.appends, Relaxed);
+    // What was dropped does not come back, even if it would fit now.
+    let length = next.length.min(window + TICK);
+    budget.window_seconds.set(length.as_secs().cast_signed());
+    budget.window_bytes.set((bytes as u64).cast_signed());
+    length
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrent_reads_get_smaller() {
+        let budget = PodBudget::new(&ShardLimits {
+            read_bytes_max: 64 << 20,
+            ..ShardLimits::default()
+        });
+        let wanted = ReadLimits {
+            records_max: 1,
+            bytes_max: 10 << 20,
+        };
+        let reads: Vec<_> = (0..100).map(|_| budget.share_read(wanted)).collect();
+        let sizes: Vec<_> = reads.iter().map(|(it, _)| it.bytes_max).collect();
+        assert_eq!((sizes[0], sizes[99]), (10 << 20, READ_BYTES_MIN));
+        assert!(sizes[..30].iter().sum::<usize>() <= 64 << 20);
+        drop(reads);
+        assert_eq!(budget.share_read(wanted).0, wanted);
+    }
+}

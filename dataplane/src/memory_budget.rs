@@ -1,0 +1,75 @@
+//! Divides the memory limit of a process among its caches, queues and buffers. `docs/overload.md` has the same table.
+//!
+//! A request body or an append has up to three copies on its way. What is not given out is for the program, the index of the
+//! store, the shards themselves, and memory that the allocator keeps.
+
+/// The defaults of the flags. A flag with its default is lowered to its share of the limit.
+const BODIES_DEFAULT: u64 = 256 << 20;
+const TAIL_CACHE_DEFAULT: u64 = 64 << 20;
+const BLOCK_CACHE_DEFAULT: u64 = 16 << 20;
+/// The largest request must fit.
+const BODIES_MIN: u64 = 16 << 20;
+/// About one second of writes on a fast disk. More would only wait.
+const QUEUED_MAX: u64 = 256 << 20;
+
+/// The memory limit of a process. All results are in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MemoryBudget {
+    limit: u64,
+}
+
+impl MemoryBudget {
+    pub const fn new(limit: u64) -> Self {
+        Self { limit }
+    }
+
+    /// Request bodies of a gateway.
+    pub(crate) fn gateway_bodies(self, flag: u64) -> usize {
+        lowered(flag, BODIES_DEFAULT, BODIES_MIN.max(self.limit / 8))
+    }
+
+    /// Request bodies of a single server, and as much for its unfinished appends.
+    pub(crate) fn server_bodies(self, flag: u64) -> usize {
+        lowered(flag, BODIES_DEFAULT, BODIES_MIN.max(self.limit / 16))
+    }
+
+    /// Unfinished appends of a shard pod.
+    pub(crate) fn appends(self) -> usize {
+        to_usize(QUEUED_MAX.min(self.limit / 16))
+    }
+
+    /// The same bytes as the appends, and the entries that followers write.
+    pub(crate) fn store_queue(self) -> usize {
+        to_usize(QUEUED_MAX.min(self.limit / 8))
+    }
+
+    pub(crate) fn tail_cache(self, flag: u64) -> usize {
+        lowered(flag, TAIL_CACHE_DEFAULT, self.limit / 8)
+    }
+
+    pub(crate) fn block_cache(self, flag: u64) -> usize {
+        lowered(flag, BLOCK_CACHE_DEFAULT, self.limit / 32)
+    }
+
+    /// Append tokens and calls.
+    pub(crate) fn tokens(self) -> usize {
+        to_usize(self.limit / 8)
+    }
+
+    /// Records that shards are reading, and as much for `GetRecords` responses.
+    pub(crate) fn reads(self) -> usize {
+        to_usize(self.limit / 8)
+    }
+}
+
+fn lowered(flag: u64, default: u64, share: u64) -> usize {
+    to_usize(if flag == default {
+        flag.min(share)
+    } else {
+        flag
+    })
+}
+
+fn to_usize(bytes: u64) -> usize {
+    usize::try_from(bytes).unwrap_or(usize::MAX)
+}

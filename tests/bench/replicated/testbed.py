@@ -35,6 +35,8 @@ UNLIMITED = dict.fromkeys(
 )
 #: For creating, resharding or deleting a stream.
 CHANGE_SECONDS_MAX = 600
+#: For the streams of earlier rows. They are idle, so the next row can run beside them.
+CLEAN_UP_SECONDS_MAX = 45
 #: Kept streams only grow. With less free space than this, they are deleted.
 FREE_BYTES_MIN = 12 << 30
 
@@ -43,6 +45,7 @@ class Testbed:
     def __init__(self, installation: Installation, keeps_streams: bool) -> None:
         self.installation = installation
         self._keeps_streams = keeps_streams
+        self._abandoned: set[str] = set()
         self.url, access_key, secret_key = installation.access()
         self._env = {"AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
 
@@ -53,8 +56,11 @@ class Testbed:
         """Three replicas on three pods of its own. Returns the seconds that its creation took, or None if it was there."""
         existing = self.streams()
         if not self._keeps_streams or shutil.disk_usage(KEPT.directory.parent).free < FREE_BYTES_MIN:
-            self.delete(*(it for it in existing if it != name or self._keeps_streams))
-            existing = self.streams()
+            self._clean_up({it for it in existing if it != name or self._keeps_streams})
+        if name in self._abandoned:
+            self.delete(name)
+            self._abandoned.remove(name)
+        existing = self.streams()
         begun = time.monotonic()
         if name not in existing:
             resources = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi", **limits}}
@@ -76,7 +82,16 @@ class Testbed:
             return False
         return True
 
-    def delete(self, *names: str) -> None:
+    def _clean_up(self, streams: set[str]) -> None:
+        names = sorted(streams - self._abandoned)
+        self._abandoned |= streams
+        try:
+            self.delete(*names, seconds=CLEAN_UP_SECONDS_MAX)
+        except AssertionError:
+            left = self.installation.kubectl("get", "datastreams,shardpools,streamconsumers,pods")
+            print(f"bench: not yet deleted, going on:\n{left}", file=sys.stderr)
+
+    def delete(self, *names: str, seconds: float = CHANGE_SECONDS_MAX) -> None:
         if not set(names) & set(self.streams()):
             return
         begun = time.monotonic()
@@ -86,7 +101,7 @@ class Testbed:
             time.sleep(1)
             return not set(names) & set(self.streams()) and not any(self.pods(name) for name in names)
 
-        self.installation.until(f"{', '.join(names)} and their pods are gone", are_gone, CHANGE_SECONDS_MAX)
+        self.installation.until(f"{', '.join(names)} and their pods are gone", are_gone, seconds)
         print(f"bench: deleted {', '.join(names)} in {time.monotonic() - begun:.1f} s", file=sys.stderr)
 
     def pods(self, stream: str) -> list[dict]:

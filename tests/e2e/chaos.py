@@ -1,7 +1,8 @@
 """Everything that may go wrong, in an order that a seed decides, under an SDK's load, and a judge at the end: `make chaos`.
 
 `test_chaos.py` does one round of each fault, this as many as it is told to. A stream with three copies of each record on
-three nodes; producers and readers note when each call began and ended; `harness/history.py` judges.
+three nodes; producers and readers note when each call began and ended; `harness/history.py` judges. With many shards, the
+producers put batches, so that all shards are busy during each fault.
 """
 
 from __future__ import annotations
@@ -16,22 +17,45 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from e2e.installation import Installation, install, process_of
 from harness.cluster import Cluster
 from harness.conditions import ReadyWatch, disagreements
 from harness.history import History, Put, Read, check, lost, staleness
 
-STREAM = "chaos"
-PODS = [f"{STREAM}-shards-{ordinal}" for ordinal in range(3)]
 #: Between two faults: what is broken is whole again before the next.
 PAUSE_SECONDS = 3
+FEW_SHARDS = 2
+#: With many shards: the records of a call and the pause after it. Four producers put about 1,000 records a second.
+BATCH_RECORDS = 100
+BATCH_PAUSE_SECONDS = 0.3
+#: An SDK does not repeat the failed records of a batch. The producers do, as often as boto3 repeats a call.
+BATCH_ATTEMPTS = 5
+
+
+@dataclass(frozen=True)
+class Stream:
+    shards: int
+
+    @property
+    def is_wide(self) -> bool:
+        return self.shards > FEW_SHARDS
+
+    @property
+    def name(self) -> str:
+        return "chaos-wide" if self.is_wide else "chaos"
+
+    @property
+    def pods(self) -> list[str]:
+        return [f"{self.name}-shards-{ordinal}" for ordinal in range(3)]
 
 
 class Clients:
     """Producers and readers that go on whatever happens, and note what they see."""
 
-    def __init__(self, installation: Installation, producers: int = 4, readers: int = 2) -> None:
+    def __init__(self, installation: Installation, stream: Stream, producers: int = 4, readers: int = 2) -> None:
+        self._stream = stream.name
         self.history = History()
         self.failures: list[str] = []
         #: Of successful and failed puts.
@@ -41,7 +65,8 @@ class Clients:
         self._no_more_puts = threading.Event()
         self._read_to_the_end = threading.Event()
         # A client is made before the first fault, because that needs the API server.
-        self._producers = [threading.Thread(target=self._produce, args=(installation.kinesis(), it)) for it in range(producers)]
+        produce = self._produce_batches if stream.is_wide else self._produce
+        self._producers = [threading.Thread(target=produce, args=(installation.kinesis(), it)) for it in range(producers)]
         self._readers = [
             threading.Thread(target=self._read, args=(installation.kinesis(), f"reader-{it}")) for it in range(readers)
         ]
@@ -74,7 +99,7 @@ class Clients:
             count += 1
             began = time.monotonic()
             try:
-                answer = kinesis.put_record(StreamName=STREAM, PartitionKey=key, Data=data)
+                answer = kinesis.put_record(StreamName=self._stream, PartitionKey=key, Data=data)
             except Exception as error:  # noqa: BLE001  an SDK that gave up: the story is about it
                 self._note_failure("put", error)
                 continue
@@ -84,17 +109,51 @@ class Clients:
             self.history.put(Put(answer["ShardId"], int(answer["SequenceNumber"]), data, began, ended))
             time.sleep(0.02)
 
+    def _produce_batches(self, kinesis, producer: int) -> None:
+        count = 0
+        while not self._no_more_puts.wait(BATCH_PAUSE_SECONDS):
+            batch = [f"{producer}:{number}" for number in range(count, count + BATCH_RECORDS)]
+            count += BATCH_RECORDS
+            began = time.monotonic()
+            try:
+                self._put_batch(kinesis, batch)
+            except Exception as error:  # noqa: BLE001
+                self._note_failure("put", error)
+            self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
+
+    def _put_batch(self, kinesis, batch: list[str]) -> None:
+        for attempt in range(BATCH_ATTEMPTS):
+            began = time.monotonic()
+            answer = kinesis.put_records(StreamName=self._stream, Records=[{"PartitionKey": it, "Data": it} for it in batch])
+            ended = time.monotonic()
+            failed = {}
+            for data, result in zip(batch, answer["Records"], strict=True):
+                if "ErrorCode" in result:
+                    failed[data] = result["ErrorCode"]
+                else:
+                    self.history.put(Put(result["ShardId"], int(result["SequenceNumber"]), data, began, ended))
+            if not failed:
+                return
+            batch = list(failed)
+            time.sleep(0.05 * 2**attempt)
+        raise RuntimeError(f"{len(failed)} records failed {BATCH_ATTEMPTS} times: {sorted(set(failed.values()))}")
+
+    def _shard_ids(self, kinesis) -> list[str]:
+        pages = [kinesis.list_shards(StreamName=self._stream)]
+        while token := pages[-1].get("NextToken"):
+            pages.append(kinesis.list_shards(NextToken=token))
+        return [shard["ShardId"] for page in pages for shard in page["Shards"]]
+
     def _read(self, kinesis, reader: str) -> None:
         iterators: dict[str, str | None] = {}
         while True:
             is_last = self._read_to_the_end.is_set()
             is_at_end = True
             try:
-                for shard in kinesis.list_shards(StreamName=STREAM)["Shards"]:
-                    shard_id = shard["ShardId"]
+                for shard_id in self._shard_ids(kinesis):
                     if shard_id not in iterators:
                         where = {"ShardId": shard_id, "ShardIteratorType": "TRIM_HORIZON"}
-                        iterators[shard_id] = kinesis.get_shard_iterator(StreamName=STREAM, **where)["ShardIterator"]
+                        iterators[shard_id] = kinesis.get_shard_iterator(StreamName=self._stream, **where)["ShardIterator"]
                     if iterators[shard_id] is None:
                         continue
                     began = time.monotonic()
@@ -115,7 +174,8 @@ class Clients:
 
 
 class Faults:
-    def __init__(self, installation: Installation, chance: random.Random) -> None:
+    def __init__(self, installation: Installation, stream: Stream, chance: random.Random) -> None:
+        self.stream = stream
         self.installation = installation
         self.chance = chance
         self.kubectl = installation.kubectl
@@ -135,9 +195,10 @@ class Faults:
 
     def is_whole(self) -> bool:
         """Whether every shard has three voters, a leader and three pods that are ready."""
-        shards = self.installation.get("shards", "--selector", f"anabranch.dev/stream={STREAM}")["items"]
+        shards = self.installation.get("shards", "--selector", f"anabranch.dev/stream={self.stream.name}")["items"]
         alive = [it for it in shards if it["status"].get("phase") not in ("Closed", "Expired")]
-        ready = self.kubectl("get", "pods", *PODS, "--output", "jsonpath={.items[*].status.containerStatuses[*].ready}")
+        readiness = "jsonpath={.items[*].status.containerStatuses[*].ready}"
+        ready = self.kubectl("get", "pods", *self.stream.pods, "--output", readiness)
         return ready.split() == ["true"] * 3 and all(len(it["status"].get("voters", [])) == 3 for it in alive)
 
     def until_whole(self) -> None:
@@ -151,7 +212,7 @@ class Faults:
         time.sleep(PAUSE_SECONDS)
 
     def _pod(self) -> str:
-        return self.chance.choice(PODS)
+        return self.chance.choice(self.stream.pods)
 
     def _pid(self) -> int | None:
         return process_of(self._pod())
@@ -191,25 +252,32 @@ class Faults:
         self.kubectl("delete", "pod", "--selector", "app.kubernetes.io/component=operator", "--grace-period=0", "--force")
 
     def restart(self) -> None:
-        self.kubectl("rollout", "restart", f"statefulset/{STREAM}-shards")
-        self.installation.until_rolled_out(STREAM)
+        self.kubectl("rollout", "restart", f"statefulset/{self.stream.name}-shards")
+        self.installation.until_rolled_out(self.stream.name)
 
     def reshard(self) -> None:
-        shards = self.chance.choice([2, 3, 4])
-        self.kubectl("scale", f"datastream/{STREAM}", f"--replicas={shards}")
-        self.installation.until(f"{shards} shards", lambda: self.installation.has_shards(STREAM, shards), 180)
+        name, all_shards = self.stream.name, self.stream.shards
+        if self.stream.is_wide:
+            # Merges every pair, or splits every shard again.
+            shards = all_shards // 2 if self.installation.has_shards(name, all_shards) else all_shards
+        else:
+            shards = self.chance.choice([2, 3, 4])
+        self.kubectl("scale", f"datastream/{name}", f"--replicas={shards}")
+        self.installation.until(f"{shards} shards", lambda: self.installation.has_shards(name, shards), 180)
 
 
-def run(installation: Installation, rounds: int, seed: int) -> dict:
+def run(installation: Installation, rounds: int, seed: int, shards: int = FEW_SHARDS) -> dict:
     """Each fault once a round, in another order each. What the judge finds is in the answer."""
-    chance = random.Random(seed)
+    chance, stream = random.Random(seed), Stream(shards)
+    # All replicas stay on three pods.
+    pods = {"podTemplate": {"shardsPerPod": 2 * shards}} if stream.is_wide else {}
     # Two readers that look often; what they may is not what this is about.
-    installation.stream(STREAM, 2, replication={"factor": 3}, shardLimits={"readCallsPerSecond": "Unlimited"})
-    faults = Faults(installation, chance)
+    installation.stream(stream.name, shards, replication={"factor": 3}, shardLimits={"readCallsPerSecond": "Unlimited"}, **pods)
+    faults = Faults(installation, stream, chance)
     done: collections.Counter[str] = collections.Counter()
     slowest: dict[str, float] = {}
     nodes_lost = installation.cluster.nodes_lost()
-    with Clients(installation) as clients, ReadyWatch(lambda: installation.condition(STREAM, "Ready")) as watch:
+    with Clients(installation, stream) as clients, ReadyWatch(lambda: installation.condition(stream.name, "Ready")) as watch:
         faults.until_whole()
         for _ in range(rounds):
             names = list(faults.all())
@@ -227,6 +295,7 @@ def run(installation: Installation, rounds: int, seed: int) -> dict:
         "faults": dict(done),
         "slowestPutSeconds": {name: round(seconds, 2) for name, seconds in slowest.items()},
         "puts": len(history.puts),
+        "shardsWithPuts": len({put.shard for put in history.puts}),
         "reads": len(history.reads),
         "failures": clients.failures,
         # No fault lasts long enough for that. Failures beside a lost node point to the test cluster.
@@ -241,10 +310,11 @@ def main() -> int:
     arguments = argparse.ArgumentParser(description=__doc__)
     arguments.add_argument("--rounds", type=int, default=20, help="how often each fault happens")
     arguments.add_argument("--seed", type=int, default=1)
+    arguments.add_argument("--shards", type=int, default=FEW_SHARDS, help="with more than two, the producers put batches")
     chosen = arguments.parse_args()
     cluster = Cluster.made()
     try:
-        report = run(install(cluster, "anabranch"), chosen.rounds, chosen.seed)
+        report = run(install(cluster, "anabranch"), chosen.rounds, chosen.seed, chosen.shards)
     except BaseException:
         print(f"chaos: logs and objects are in {cluster.keep('chaos')}", file=sys.stderr)
         raise

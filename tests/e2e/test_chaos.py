@@ -16,3 +16,14 @@ def test_what_clients_see_through_every_fault_could_be_one_log(installation: Ins
     report = chaos.run(installation, rounds=rounds(1, nightly=5), seed=7)
     print(report)
     assert report["contradictions"] == [] and report["lost"] == [] and report["failures"] == []
+
+
+@pytest.mark.nightly
+@pytest.mark.exclusive
+@pytest.mark.timeout(3600)
+def test_hundreds_of_busy_shards_lose_nothing_through_every_fault(installation: Installation) -> None:
+    assert installation.cluster.state.exists
+    report = chaos.run(installation, rounds=2, seed=11, shards=300)
+    print(report)
+    assert report["shardsWithPuts"] >= 300
+    assert report["contradictions"] == [] and report["lost"] == [] and report["failures"] == []

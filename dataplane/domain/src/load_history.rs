@@ -12,7 +12,6 @@
 //! **Invariant:** a period without traffic needs no memory. Periods start at multiples of their length, so the histories
 //! of several replicas can be added.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -125,31 +124,27 @@ impl From<[u64; 6]> for LoadPeriod {
 /// The traffic of one shard over time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadHistory {
-    /// For each resolution, the periods with traffic, oldest first.
-    levels: [VecDeque<LoadPeriod>; Resolution::ALL.len()],
+    /// One for each resolution.
+    levels: [Level; Resolution::ALL.len()],
 }
 
 impl LoadHistory {
     /// Adds traffic that was counted at `time`, and drops periods that are too old.
     pub fn add(&mut self, time: Timestamp, counts: LoadCounts) {
-        for (resolution, periods) in Resolution::ALL.into_iter().zip(&mut self.levels) {
+        for (resolution, level) in Resolution::ALL.into_iter().zip(&mut self.levels) {
             let start = resolution.start_of(time);
             // Periods from a clock that was ahead would collect all traffic until their time comes.
-            while periods
-                .back()
-                .is_some_and(|it| it.start > time.plus(CLOCK_SKEW_MAX))
-            {
-                periods.pop_back();
+            let is_ahead = |it: &LoadPeriod| it.start > time.plus(CLOCK_SKEW_MAX);
+            if level.newest.as_ref().is_some_and(is_ahead) {
+                let past: Vec<_> = level.periods().filter(|it| !is_ahead(it)).collect();
+                *level = past.into();
             }
-            match periods.back_mut() {
+            match &mut level.newest {
                 // After the clock went back, the traffic belongs to the newest period.
                 Some(newest) if newest.start >= start => newest.counts += counts,
-                _ => periods.push_back(LoadPeriod { start, counts }),
+                _ => level.push(LoadPeriod { start, counts }),
             }
-            let oldest = time.minus(resolution.kept());
-            while periods.front().is_some_and(|it| it.start < oldest) {
-                periods.pop_front();
-            }
+            level.drop_before(time.minus(resolution.kept()));
         }
     }
 
@@ -159,8 +154,82 @@ impl LoadHistory {
         resolution: Resolution,
         since: Timestamp,
     ) -> impl Iterator<Item = LoadPeriod> + '_ {
-        let periods = self.levels[resolution as usize].iter();
-        periods.filter(move |it| it.start >= since).copied()
+        let periods = self.levels[resolution as usize].periods();
+        periods.filter(move |it| it.start >= since)
+    }
+}
+
+/// The periods with traffic of one resolution.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<LoadPeriod>", into = "Vec<LoadPeriod>")]
+struct Level {
+    /// Oldest first, each as six LEB128 numbers: a third of their plain size.
+    older: Vec<u8>,
+    newest: Option<LoadPeriod>,
+}
+
+impl Level {
+    /// Six numbers of ten bytes.
+    const PERIOD_BYTES_MAX: usize = 60;
+
+    fn push(&mut self, period: LoadPeriod) {
+        let Some(complete) = self.newest.replace(period) else {
+            return;
+        };
+        // Doubling would leave up to half of a full level unused.
+        if self.older.capacity() - self.older.len() < Self::PERIOD_BYTES_MAX {
+            self.older.reserve_exact(4 * Self::PERIOD_BYTES_MAX);
+        }
+        for mut number in <[u64; 6]>::from(complete) {
+            while number > 0x7f {
+                self.older.push(number.to_le_bytes()[0] | 0x80);
+                number >>= 7;
+            }
+            self.older.push(number.to_le_bytes()[0]);
+        }
+    }
+
+    fn drop_before(&mut self, oldest: Timestamp) {
+        let mut kept = &self.older[..];
+        while let Some((_, rest)) = first_period(kept).filter(|(it, _)| it.start < oldest) {
+            kept = rest;
+        }
+        let dropped = self.older.len() - kept.len();
+        self.older.drain(..dropped);
+    }
+
+    fn periods(&self) -> impl Iterator<Item = LoadPeriod> + '_ {
+        let first = first_period(&self.older);
+        let older = std::iter::successors(first, |(_, rest)| first_period(rest));
+        older.map(|(period, _)| period).chain(self.newest)
+    }
+}
+
+/// The first period in [`Level::older`], and the bytes after it.
+fn first_period(mut bytes: &[u8]) -> Option<(LoadPeriod, &[u8])> {
+    let mut numbers = [0_u64; 6];
+    for number in &mut numbers {
+        let (digits, rest) = bytes.split_at(bytes.iter().position(|byte| *byte < 0x80)? + 1);
+        let digits = digits.iter().rev().map(|byte| u64::from(byte & 0x7f));
+        *number = digits.fold(0, |high, low| (high << 7) | low);
+        bytes = rest;
+    }
+    Some((numbers.into(), bytes))
+}
+
+impl From<Vec<LoadPeriod>> for Level {
+    fn from(periods: Vec<LoadPeriod>) -> Self {
+        let mut level = Self::default();
+        for period in periods {
+            level.push(period);
+        }
+        level
+    }
+}
+
+impl From<Level> for Vec<LoadPeriod> {
+    fn from(level: Level) -> Self {
+        level.periods().collect()
     }
 }
 
@@ -198,7 +267,7 @@ mod tests {
             assert_eq!(periods.len(), count, "{resolution:?}");
             assert!(periods.iter().all(|it| it.counts == bytes(period / 5)));
         }
-        let kept: usize = history.levels.iter().map(VecDeque::len).sum();
+        let kept: usize = history.levels.iter().map(|it| it.periods().count()).sum();
         assert!(kept <= 180 + 360 + 144 + 168 + 4, "{kept}");
     }
 
@@ -210,6 +279,33 @@ mod tests {
         let periods = history.periods(Resolution::FiveSeconds, Timestamp::EPOCH);
         let periods: Vec<_> = periods.map(|it| (it.start, it.counts)).collect();
         assert_eq!(periods, [(START, bytes(2))]);
+    }
+
+    #[test]
+    fn a_week_at_the_limits_of_a_shard_needs_16_kib() {
+        let counts = LoadCounts {
+            accepted_bytes: 60 << 20,
+            accepted_records: 60_000,
+            read_bytes: 120 << 20,
+            ..LoadCounts::default()
+        };
+        let mut history = LoadHistory::default();
+        let (week, recent) = (7 * 24 * 3_600, 1_000);
+        for second in (0..week)
+            .step_by(60)
+            .chain((week..week + recent).step_by(5))
+        {
+            history.add(START.plus(Duration::from_secs(second)), counts);
+        }
+        let bytes: usize = history.levels.iter().map(|it| it.older.capacity()).sum();
+        assert!(bytes <= 16 << 10, "{bytes}");
+    }
+
+    #[test]
+    fn the_stored_form_is_that_of_the_releases() {
+        let stored = r#"{"levels":[[[5,0,127,128,16384,18446744073709551615],[10,1,2,3,4,5]],[[0,1,2,3,4,5]],[],[]]}"#;
+        let history: LoadHistory = serde_json::from_str(stored).expect("valid");
+        assert_eq!(serde_json::to_string(&history).expect("JSON"), stored);
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub struct InvalidShardId;
 
 impl ShardId {
     pub const FIRST: Self = Self(0);
+    pub const TEXT_LEN: usize = 20;
     /// The greatest index. AWS stores it in a signed 32-bit number.
     pub const INDEX_MAX: u32 = i32::MAX as u32;
 
@@ -34,6 +35,16 @@ impl ShardId {
         self.0
     }
 
+    /// The ID as the API prints it, in ASCII. Faster than `to_string`, for responses with hundreds of shards.
+    pub fn text(self) -> [u8; Self::TEXT_LEN] {
+        let (mut text, mut rest) = (*b"shardId-000000000000", self.0);
+        for digit in text.iter_mut().rev().take(10) {
+            *digit += (rest % 10).to_le_bytes()[0];
+            rest /= 10;
+        }
+        text
+    }
+
     /// `None` if the index would exceed [`Self::INDEX_MAX`].
     pub fn checked_add(self, count: u32) -> Option<Self> {
         self.0
@@ -44,7 +55,7 @@ impl ShardId {
 
 impl fmt::Display for ShardId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "shardId-{:012}", self.0)
+        f.write_str(str::from_utf8(&self.text()).map_err(|_| fmt::Error)?)
     }
 }
 

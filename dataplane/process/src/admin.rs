@@ -83,6 +83,12 @@ fn probe(result: Result<(), String>, success: &'static str) -> Response {
 }
 
 async fn metrics(State(admin): State<Admin>) -> Response {
+    // The series of thousands of shards take long enough to delay puts.
+    let scraped = tokio::task::spawn_blocking(move || scrape(&admin)).await;
+    scraped.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+}
+
+fn scrape(admin: &Admin) -> Response {
     (admin.before_scrape)();
     let encoder = TextEncoder::new();
     let mut text = Vec::new();

@@ -1,88 +1,167 @@
-//! Sends appends to one pod. Small appends share a gRPC stream, and each large append is a unary call.
+//! Sends the parts of a put to one pod, in one message. Small messages share a gRPC stream, and each large one is a unary
+//! call. A pod of an earlier release gets one message for each part.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_net::{NumberedRequest, NumberedResponse, RequestBatches, RpcClient, Transport};
+use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use prost::Message as _;
-use tonic::Status;
+use tokio::time::Instant;
+use tonic::{Code, Response, Status};
 
-use crate::proto as pb;
-use crate::proto::append_call_result::Outcome;
+use crate::proto::refused::Reason;
+use crate::proto::{self as pb, append_call_result, append_response};
 use crate::remote::Client;
+use crate::responses::{describe, within};
+use crate::{Put, PutPart, append_messages, refused};
 
-/// Appends larger than this use a unary call: its overhead is small in comparison, and other appends do not queue
-/// behind it.
+/// Messages with more data use a unary call: its overhead is small in comparison, and other appends do not queue behind it.
 const STREAMED_BYTES_MAX: usize = 64 << 10;
+/// The pod responds this long before the gateway gives up, so that one slow shard does not cost the others their results.
+pub(crate) const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
+/// How long a pod counts as one of an earlier release. An upgraded pod may keep its address.
+const EARLIER_RELEASE_FOR: Duration = Duration::from_secs(30);
 
-#[derive(Clone)]
 pub(crate) struct PodAppender {
     client: Client,
-    calls: RpcClient<pb::AppendCall, pb::AppendCallResult>,
+    many: RpcClient<pb::AppendManyRequest, pb::AppendManyResponse>,
+    single: RpcClient<pb::AppendCall, pb::AppendCallResult>,
+    /// When the pod last answered `AppendMany` with `UNIMPLEMENTED`.
+    unimplemented_at: Mutex<Option<Instant>>,
 }
 
 impl PodAppender {
     pub(crate) fn new(client: Client) -> Self {
         Self {
-            calls: RpcClient::new(AppendTransport(client.clone())),
+            many: RpcClient::new(AppendManyTransport(client.clone())),
+            single: RpcClient::new(AppendTransport(client.clone())),
             client,
+            unimplemented_at: Mutex::default(),
         }
     }
 
-    /// Sends an append and returns the pod's response. The pod abandons the append after `time_limit`.
-    pub(crate) async fn append(
+    /// One response for each of `parts`, within `time_limit`. If there is none from the pod, it is an unknown outcome.
+    pub(crate) async fn append<'a>(
         &self,
-        request: &pb::AppendRequest,
+        put: Put<'_>,
+        parts: impl ExactSizeIterator<Item = &'a PutPart> + Clone,
         time_limit: Duration,
-    ) -> Result<pb::AppendResponse, Status> {
-        if request.encoded_len() > STREAMED_BYTES_MAX {
-            let response = self.client.clone().append(request.clone()).await?;
-            return Ok(response.into_inner());
+    ) -> Vec<pb::AppendResponse> {
+        let lock = || {
+            self.unimplemented_at
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        if lock().is_none_or(|at| at.elapsed() > EARLIER_RELEASE_FOR) {
+            let of_pod = time_limit.saturating_sub(RESPONSE_MARGIN);
+            let request = append_messages::many_to(put, parts.clone(), of_pod);
+            let status = match within(time_limit, self.send_many(request)).await {
+                Ok(response) if response.results.len() == parts.len() => return response.results,
+                Ok(response) if response.malformed.is_empty() => {
+                    Status::internal("the number of results is not that of the appends")
+                }
+                Ok(response) => Status::invalid_argument(response.malformed),
+                Err(status) => status,
+            };
+            if status.code() != Code::Unimplemented {
+                return vec![outcome_unknown(&status); parts.len()];
+            }
+            *lock() = Some(Instant::now());
+        }
+        let mut calls = Vec::with_capacity(parts.len());
+        for part in parts {
+            let call = self.send_one(append_messages::one_to(put, part), time_limit);
+            calls.push(within(time_limit, call));
+        }
+        let responses = join_all(calls).await.into_iter();
+        let responses = responses.map(|it| it.unwrap_or_else(|status| outcome_unknown(&status)));
+        responses.collect()
+    }
+
+    async fn send_many(
+        &self,
+        request: pb::AppendManyRequest,
+    ) -> Result<Response<pb::AppendManyResponse>, Status> {
+        if is_large(&request.records) {
+            // Boxed, so that the future of a small message stays small.
+            return Box::pin(self.client.clone().append_many(request)).await;
+        }
+        self.many.call(request).await.map(Response::new)
+    }
+
+    async fn send_one(
+        &self,
+        request: pb::AppendRequest,
+        time_limit: Duration,
+    ) -> Result<Response<pb::AppendResponse>, Status> {
+        use append_call_result::Outcome;
+        if is_large(&request.records) {
+            return Box::pin(self.client.clone().append(request)).await;
         }
         let call = pb::AppendCall {
             id: 0,
-            request: Some(request.clone()),
-            time_limit_ms: u32::try_from(time_limit.as_millis()).unwrap_or(u32::MAX),
+            request: Some(request),
+            time_limit_ms: append_messages::millis(time_limit),
         };
-        match self.calls.call(call).await?.outcome {
-            Some(Outcome::Response(response)) => Ok(response),
+        match self.single.call(call).await?.outcome {
+            Some(Outcome::Response(response)) => Ok(Response::new(response)),
             Some(Outcome::Malformed(text)) => Err(Status::invalid_argument(text)),
             None => Err(Status::internal("append result without an outcome")),
         }
     }
 }
 
-struct AppendTransport(Client);
+fn is_large(records: &[pb::Record]) -> bool {
+    let bytes: usize = records.iter().map(prost::Message::encoded_len).sum();
+    bytes > STREAMED_BYTES_MAX
+}
 
-#[tonic::async_trait]
-impl Transport for AppendTransport {
-    type Request = pb::AppendCall;
-    type Response = pb::AppendCallResult;
-
-    /// No pause: the caller retries on another replica.
-    const RECONNECT_BACKOFF: Duration = Duration::ZERO;
-
-    async fn open(
-        &self,
-        batches: RequestBatches<pb::AppendCall, pb::AppendCallResult>,
-    ) -> Result<BoxStream<'static, Result<Vec<pb::AppendCallResult>, Status>>, Status> {
-        let batches = batches.map(|calls| pb::AppendCalls { calls });
-        let mut client = self.0.clone();
-        let results = client.appends(batches).await?;
-        let results = results.into_inner().map_ok(|batch| batch.results);
-        Ok(results.boxed())
+fn outcome_unknown(status: &Status) -> pb::AppendResponse {
+    let refused = refused(Reason::OutcomeUnknown, describe(status));
+    pb::AppendResponse {
+        throttled: Vec::new(),
+        outcome: Some(append_response::Outcome::Refused(refused)),
     }
 }
 
-impl NumberedRequest for pb::AppendCall {
-    fn set_id(&mut self, id: u64) {
-        self.id = id;
-    }
+/// Implements [`Transport`] for one streaming call.
+macro_rules! transport {
+    ($name:ident, $call:ident, $batch:ident.$requests:ident: $request:ident, $responses:ident: $response:ident) => {
+        struct $name(Client);
+
+        #[tonic::async_trait]
+        impl Transport for $name {
+            type Request = pb::$request;
+            type Response = pb::$response;
+
+            /// No pause: the caller retries on another replica.
+            const RECONNECT_BACKOFF: Duration = Duration::ZERO;
+
+            async fn open(
+                &self,
+                batches: RequestBatches<pb::$request, pb::$response>,
+            ) -> Result<BoxStream<'static, Result<Vec<pb::$response>, Status>>, Status> {
+                let batches = batches.map(|$requests| pb::$batch { $requests });
+                let responses = self.0.clone().$call(batches).await?.into_inner();
+                Ok(responses.map_ok(|batch| batch.$responses).boxed())
+            }
+        }
+
+        impl NumberedRequest for pb::$request {
+            fn set_id(&mut self, id: u64) {
+                self.id = id;
+            }
+        }
+
+        impl NumberedResponse for pb::$response {
+            fn id(&self) -> u64 {
+                self.id
+            }
+        }
+    };
 }
 
-impl NumberedResponse for pb::AppendCallResult {
-    fn id(&self) -> u64 {
-        self.id
-    }
-}
+transport!(AppendManyTransport, append_many_stream, AppendManyRequests.requests: AppendManyRequest, responses: AppendManyResponse);
+transport!(AppendTransport, appends, AppendCalls.calls: AppendCall, results: AppendCallResult);

@@ -12,10 +12,9 @@ use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, LoadCounts, LoadPeriod, Resolution, ShardUid, Timestamp};
 use tokio::time::Instant;
 
-use super::{AppendError, CallAttempt, ReadError, ReplicaSelector};
+use super::{AppendError, CallAttempt, Put, PutPart, ReadError, ReplicaSelector};
 use crate::position::{ReadFrom, ReadLimits, Resume};
 use crate::read_batch::ReadBatch;
-use crate::record::Append;
 use crate::results::{Appended, Unread};
 
 /// Appends to and reads from any shard.
@@ -24,24 +23,18 @@ use crate::results::{Appended, Unread};
 /// would admit twice the limit.
 #[tonic::async_trait]
 pub trait ShardClient: fmt::Debug + Send + Sync {
-    /// Appends the records that are within the shard's write limit. If the outcome is unknown, the caller retries with
-    /// the same token.
-    async fn append(
-        &self,
-        stream: &Stream,
-        shard: &Shard,
-        append: Append,
-        attempt: Attempt,
-    ) -> AppendResult;
+    /// Appends the records of each part that are within the write limit of its shard. Returns one result for each part. If an
+    /// outcome is unknown, the caller retries that part with the same token.
+    async fn append_many(&self, put: Put<'_>, parts: &[PutPart]) -> Vec<AppendResult>;
 
-    /// The records of a call that its earlier attempts have stored in the shard, which may be closed. Their appends that have not
+    /// The records of a call that its earlier attempts have stored in each shard, which may be closed. Their appends that have not
     /// reached the leader yet are rejected from now on.
     async fn find_call(
         &self,
         stream: &Stream,
-        shard: &Shard,
+        shards: &[&Shard],
         attempt: CallAttempt,
-    ) -> Result<Vec<StoredRun>, AppendError>;
+    ) -> Vec<Result<Vec<StoredRun>, AppendError>>;
 
     /// Reads records from the shard's leader, starting at `from`.
     async fn read(
@@ -166,6 +159,17 @@ pub enum Attempt {
     First,
     /// Already counted. Whether the records were written is unknown.
     Repeated,
+}
+
+impl Attempt {
+    /// From the field `is_admitted`.
+    pub(crate) fn of_message(is_admitted: bool) -> Self {
+        if is_admitted {
+            Self::Repeated
+        } else {
+            Self::First
+        }
+    }
 }
 
 /// Which limit a read counts against.

@@ -9,6 +9,7 @@
 //! ```
 
 mod addresses;
+pub mod append_messages;
 mod appends;
 pub mod calls;
 mod client;
@@ -22,9 +23,12 @@ pub mod messages;
 mod position;
 mod problems;
 pub mod proto;
+mod put;
 mod read_batch;
 mod record;
+mod redirects;
 mod remote;
+mod remote_appends;
 mod remote_client;
 mod remote_health;
 mod remote_levels;
@@ -51,6 +55,7 @@ pub use known_addresses::KnownAddresses;
 pub use messages::{Malformed, refused};
 pub use position::{ReadFrom, ReadLimits, Resume};
 pub use problems::ServerProblem;
+pub use put::{KeyedRecord, Put, PutPart};
 pub use read_batch::{ReadBatch, StoredRecord};
 pub use record::Append;
 pub use remote::RemoteShards;

@@ -31,15 +31,14 @@ pub struct RemoteShards {
     pub(crate) missing_keys: MissingKeys,
     pub(crate) health_cache: HealthCache,
     connector: Arc<dyn Connector>,
-    clients: Mutex<HashMap<PodName, Connection>>,
+    clients: Mutex<HashMap<PodName, Arc<Connection>>>,
     /// Presumed leaders of shards that are not led by their first replica.
     leaders: Mutex<HashMap<ShardUid, PodName>>,
 }
 
 /// A gRPC client and the URL that it connects to.
-#[derive(Clone)]
 pub(crate) struct Connection {
-    url: Arc<str>,
+    url: String,
     client: Client,
     pub(crate) appends: PodAppender,
 }
@@ -84,9 +83,28 @@ impl RemoteShards {
     /// The presumed leader. `None` if the shard has no assigned pods. While replicas move, this may be a pod that is
     /// not in `shard.replicas`.
     pub fn leader_of(&self, shard: &Shard) -> Option<PodName> {
-        let first = shard.replicas.first()?;
         let leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(leaders.get(&shard.uid).unwrap_or(first).clone())
+        presumed_leader(&leaders, shard).cloned()
+    }
+
+    /// Groups `items` by the presumed leaders of their shards, and keeps their order.
+    pub(crate) fn by_leader<T>(
+        &self,
+        items: impl Iterator<Item = T>,
+        shard_of: impl Fn(&T) -> &Shard,
+    ) -> Vec<(Option<PodName>, Vec<T>)> {
+        let leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups: Vec<(Option<PodName>, Vec<T>)> = Vec::new();
+        for item in items {
+            let pod = presumed_leader(&leaders, shard_of(&item));
+            let found = groups.binary_search_by(|(other, _)| other.as_ref().cmp(&pod));
+            let index = found.unwrap_or_else(|index| {
+                groups.insert(index, (pod.cloned(), Vec::new()));
+                index
+            });
+            groups[index].1.push(item);
+        }
+        groups
     }
 
     /// Records that `previous` does not lead, and the leader that it named. If it named none, the next replica becomes
@@ -118,31 +136,39 @@ impl RemoteShards {
     }
 
     pub fn client(&self, pod: &PodName) -> Result<Client, Status> {
-        Ok(self.connection(pod)?.client)
+        Ok(self.connection(pod)?.client.clone())
     }
 
-    pub(crate) fn connection(&self, pod: &PodName) -> Result<Connection, Status> {
+    pub(crate) fn connection(&self, pod: &PodName) -> Result<Arc<Connection>, Status> {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(url) = self.addresses.url(pod) else {
             clients.remove(pod);
             return Err(Status::unavailable(format!("pod {pod} has no address")));
         };
         // If the pod has a new address, connect there. Pending calls to the old address fail on their own.
-        if let Some(known) = clients.get(pod).filter(|known| *known.url == *url) {
-            return Ok(known.clone());
+        if let Some(known) = clients.get(pod).filter(|known| known.url == url) {
+            return Ok(Arc::clone(known));
         }
         let endpoint = anabranch_net::grpc::endpoint(url.clone())?;
         let client = ShardServiceClient::new(self.connector.connect_lazy(endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let connection = Connection {
-            url: url.into(),
+        let connection = Arc::new(Connection {
+            url,
             appends: PodAppender::new(client.clone()),
             client,
-        };
-        clients.insert(pod.clone(), connection.clone());
+        });
+        clients.insert(pod.clone(), Arc::clone(&connection));
         Ok(connection)
     }
+}
+
+fn presumed_leader<'a>(
+    leaders: &'a HashMap<ShardUid, PodName>,
+    shard: &'a Shard,
+) -> Option<&'a PodName> {
+    let first = shard.replicas.first()?;
+    Some(leaders.get(&shard.uid).unwrap_or(first))
 }
 
 impl fmt::Debug for RemoteShards {

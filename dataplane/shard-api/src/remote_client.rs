@@ -1,7 +1,4 @@
-//! Reads and appends on shard pods, over gRPC.
-//!
-//! If the response to an append is lost, the outcome is unknown and the caller retries with the same token. Reads are
-//! retried here, up to a time limit.
+//! Implements [`ShardClient`] for shards on shard pods, over gRPC. Reads are retried here, up to a time limit.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,19 +17,17 @@ use tonic::Status;
 use tracing::debug;
 
 use super::{
-    AppendError, AppendResult, Attempt, Freshness, ReadError, Reader, ReplicaSelector, ShardClient,
-    Unread, messages,
+    AppendError, AppendResult, Freshness, Put, PutPart, ReadError, Reader, ReplicaSelector,
+    ShardClient, Unread, messages,
 };
-use crate::calls::{self, CallAttempt, remove_at};
+use crate::calls::CallAttempt;
 use crate::messages::BatchError;
 use crate::position::{ReadFrom, ReadLimits, Resume};
 use crate::proto as pb;
 use crate::read_batch::ReadBatch;
-use crate::record::Append;
+use crate::redirects::REDIRECTS_MAX;
 use crate::remote::{Client, RemoteShards};
-use crate::responses::{
-    Redirect, ShardResponse, append_result, describe, outcome_unknown, unavailable,
-};
+use crate::responses::{Redirect, ShardResponse, describe};
 
 /// HTTP/2 keep-alive interval, and the timeout after which an unresponsive pod counts as lost.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
@@ -42,8 +37,6 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout of one append or read if the shard has several replicas. Shorter, because another replica may have taken
 /// over.
 const REPLICATED_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Redirects to a named leader in one attempt.
-pub(crate) const REDIRECTS_MAX: usize = 3;
 /// Timeout of one read from a shard with one replica.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Total time for the retries of one read.
@@ -65,50 +58,6 @@ pub(crate) fn append_timeout(shard: &Shard) -> Duration {
 }
 
 impl RemoteShards {
-    /// Sends an append to the shard's leader.
-    async fn send_append(&self, shard: &Shard, request: &pb::AppendRequest) -> AppendResult {
-        let time_limit = append_timeout(shard);
-        for _ in 0..REDIRECTS_MAX {
-            let Some(pod) = self.leader_of(shard) else {
-                return unavailable("the shard is not assigned to pods yet");
-            };
-            let appends = match self.connection(&pod) {
-                Ok(connection) => connection.appends,
-                Err(no_address) => {
-                    // The pod may be down for long while another replica leads.
-                    self.note_leader(shard, &pod, None);
-                    return unavailable(no_address.message());
-                }
-            };
-            // Clones pointers only. The record data is shared.
-            let response = timeout(time_limit, appends.append(request, time_limit)).await;
-            let result = match response {
-                Ok(Ok(response)) => {
-                    if response.needs_next_replica() {
-                        self.note_leader(shard, &pod, None);
-                    }
-                    append_result(response, request.records.len())
-                }
-                Ok(Err(status)) => {
-                    self.note_leader(shard, &pod, None);
-                    return outcome_unknown(describe(&status));
-                }
-                Err(_) => {
-                    self.note_leader(shard, &pod, None);
-                    return outcome_unknown(format!("no response within {time_limit:?}"));
-                }
-            };
-            let Some(Err(AppendError::NotLeader { leader })) = &result.outcome else {
-                return result;
-            };
-            self.note_leader(shard, &pod, leader.clone());
-            if leader.is_none() {
-                break;
-            }
-        }
-        unavailable("the shard has no leader yet")
-    }
-
     /// Reads from the shard's leader. If there is none, reads from any replica and marks the batch as possibly behind.
     async fn read_from_leader(
         &self,
@@ -287,52 +236,17 @@ impl RemoteShards {
 
 #[tonic::async_trait]
 impl ShardClient for RemoteShards {
-    async fn append(
-        &self,
-        stream: &Stream,
-        shard: &Shard,
-        append: Append,
-        attempt: Attempt,
-    ) -> AppendResult {
-        let mut request = pb::AppendRequest {
-            shard: Some(messages::shard_to(&stream.name, shard)),
-            token: append.token.map(messages::token_to).unwrap_or_default(),
-            records: append
-                .records
-                .into_iter()
-                .map(messages::record_to)
-                .collect(),
-            key_id: stream
-                .encryption
-                .as_ref()
-                .map(|id| id.as_str().to_owned())
-                .unwrap_or_default(),
-            is_admitted: attempt == Attempt::Repeated,
-            is_all_or_nothing: true,
-            call: append.call.as_ref().map(calls::part_to),
-        };
-        let first = self.send_append(shard, &request).await;
-        if first.outcome.is_some() || first.throttled.len() == request.records.len() {
-            return first;
-        }
-        remove_at(&mut request.records, &first.throttled);
-        if let Some(call) = &mut request.call {
-            remove_at(&mut call.indexes, &first.throttled);
-        }
-        request.is_admitted = true;
-        AppendResult {
-            outcome: self.send_append(shard, &request).await.outcome,
-            throttled: first.throttled,
-        }
+    async fn append_many(&self, put: Put<'_>, parts: &[PutPart]) -> Vec<AppendResult> {
+        self.append_at_leaders(put, parts).await
     }
 
     async fn find_call(
         &self,
-        stream: &Stream,
-        shard: &Shard,
+        _: &Stream,
+        shards: &[&Shard],
         attempt: CallAttempt,
-    ) -> Result<Vec<StoredRun>, AppendError> {
-        self.find_call_at_leader(stream, shard, attempt).await
+    ) -> Vec<Result<Vec<StoredRun>, AppendError>> {
+        self.find_call_at_leaders(shards, attempt).await
     }
 
     async fn read(

@@ -34,6 +34,8 @@ pub struct Disk {
     /// Size of the pod's store.
     pub used_bytes: u64,
     pub free_bytes: u64,
+    /// For how long the pod has been overloaded.
+    pub overloaded_secs: u64,
 }
 
 /// A refused or failed call to a shard pod.
@@ -213,7 +215,11 @@ impl RemoteShards {
         if pods.len() < 2 {
             return Ok(true);
         }
-        let disks = join_all(pods.iter().map(|pod| self.disk(pod))).await;
+        let disks = join_all(
+            pods.iter()
+                .map(|pod| self.disk_for(pod, describe_only(target))),
+        )
+        .await;
         let has_log = |disk: &Disk| disk.shards.contains(&target.shard.uid);
         let replicas_with_log = disks.iter().flatten().filter(|disk| has_log(disk)).count();
         let majority = pods.len() / 2 + 1;
@@ -237,8 +243,7 @@ impl RemoteShards {
         let mut disks = Vec::new();
         for pod in pods {
             let mut client = self.client(pod).map_err(status_error(target))?;
-            let response =
-                call_pod(target, client.describe(pb::DescribeRequest::default())).await?;
+            let response = call_pod(target, client.describe(describe_only(target))).await?;
             let node = messages::node_of(&response.disk_uid);
             let node =
                 node.ok_or_else(|| pod_error(target, format!("pod {pod} reported no disk")))?;
@@ -251,7 +256,15 @@ impl RemoteShards {
     }
 
     pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
-        let request = pb::DescribeRequest::default();
+        self.describe_with(pod, pb::DescribeRequest::default())
+            .await
+    }
+
+    async fn describe_with(
+        &self,
+        pod: &PodName,
+        request: pb::DescribeRequest,
+    ) -> Result<pb::DescribeResponse, String> {
         let call = async { self.client(pod)?.describe(request).await };
         let response = within(DESCRIBE_TIMEOUT, call).await;
         response.map_err(|status| describe(&status))
@@ -259,7 +272,11 @@ impl RemoteShards {
 
     /// Returns the state of a pod's disk.
     pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
-        let response = self.describe_pod(pod).await?;
+        self.disk_for(pod, pb::DescribeRequest::default()).await
+    }
+
+    async fn disk_for(&self, pod: &PodName, request: pb::DescribeRequest) -> Result<Disk, String> {
+        let response = self.describe_with(pod, request).await?;
         let shards = response
             .shards
             .iter()
@@ -271,6 +288,7 @@ impl RemoteShards {
             is_storage_low: response.is_storage_low,
             used_bytes: response.disk_used_bytes,
             free_bytes: response.disk_free_bytes,
+            overloaded_secs: response.overloaded_seconds,
         })
     }
 
@@ -390,7 +408,7 @@ impl RemoteShards {
         )
     }
 
-    /// Calls the presumed leader once. If it does not respond or has no log, the next call goes to the next replica.
+    /// Calls the presumed leader once. If it does not respond, has no log or does not lead, the next call goes to another replica.
     async fn call_replica<T, F>(
         &self,
         target: ShardTarget<'_>,
@@ -407,16 +425,16 @@ impl RemoteShards {
             Ok(client) => call_pod(target, call(client)).await,
             Err(no_address) => Err(status_error(target)(no_address)),
         };
-        if response
-            .as_ref()
-            .map_or(true, ShardResponse::needs_next_replica)
-        {
-            self.note_leader(target.shard, &pod, None);
+        match &response {
+            Ok(response) => {
+                self.note_response(target.shard, &pod, response);
+            }
+            Err(_) => self.note_leader(target.shard, &pod, None),
         }
         response
     }
 
-    /// Sends a command to the shard's leader, and follows redirects.
+    /// Sends a command to the shard's leader. While none is known, it tries each replica.
     async fn call_leader<F>(
         &self,
         target: ShardTarget<'_>,
@@ -425,25 +443,24 @@ impl RemoteShards {
     where
         F: Future<Output = Result<Response<pb::ControlResponse>, Status>>,
     {
-        let mut outcome = Err(pod_error(
-            target,
-            "the shard is not assigned to pods yet".to_owned(),
-        ));
+        let mut outcome = Ok(());
         for _ in 0..=target.shard.replicas.len() {
-            let Some(pod) = self.leader_of(target.shard) else {
-                break;
-            };
             let response = self.call_replica(target, &call).await?;
-            let refused = response.refused.clone();
+            let is_redirect = response.redirect().is_some();
             outcome = check_refused(target, response.refused);
-            match refused.filter(|refused| refused.reason() == Reason::NotLeader) {
-                Some(refused) => {
-                    self.note_leader(target.shard, &pod, refused.leader.parse().ok());
-                }
-                None => break,
+            if !is_redirect {
+                break;
             }
         }
         outcome
+    }
+}
+
+/// With the whole manifest in each response, the time to create a stream would grow with the square of its shards.
+fn describe_only(target: ShardTarget<'_>) -> pb::DescribeRequest {
+    pb::DescribeRequest {
+        only_shard: target.shard.uid.to_bytes().to_vec().into(),
+        ..pb::DescribeRequest::default()
     }
 }
 

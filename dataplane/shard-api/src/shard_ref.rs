@@ -26,6 +26,16 @@ impl<'a> ShardRef<'a> {
             range: shard.range,
         }
     }
+
+    pub fn owned(self) -> OwnedShardRef {
+        OwnedShardRef {
+            uid: self.uid,
+            initial_state: self.initial_state,
+            stream: self.stream.clone(),
+            id: self.id,
+            range: self.range,
+        }
+    }
 }
 
 /// An owned [`ShardRef`].

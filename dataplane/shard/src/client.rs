@@ -10,35 +10,42 @@ use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, LoadPeriod, Resolution, ShardUid, Timestamp};
 use anabranch_shard_api::{
-    Append, AppendError, AppendResult, Attempt, CallAttempt, Freshness, ReadBatch, ReadError,
+    AppendError, AppendResult, CallAttempt, Freshness, Put, PutPart, ReadBatch, ReadError,
     ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient, ShardRef,
     Unread,
 };
 use anabranch_store::Reserve;
+use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use crate::local_appends::{IfThrottled, SlotAppend};
 use crate::local_shards::ServedShards;
 
 #[tonic::async_trait]
 impl ShardClient for ServedShards {
-    async fn append(
-        &self,
-        stream: &Stream,
-        shard: &Shard,
-        append: Append,
-        attempt: Attempt,
-    ) -> AppendResult {
-        Self::append(self, ShardRef::of(stream, shard), append, attempt).await
+    async fn append_many(&self, put: Put<'_>, parts: &[PutPart]) -> Vec<AppendResult> {
+        let slots = self.slots.get_each(parts.iter().map(|it| it.shard.uid));
+        let appends = parts.iter().zip(slots).map(|(part, slot)| SlotAppend {
+            slot: slot.unwrap_or_else(|| self.slots.of(ShardRef::of(put.stream, &part.shard))),
+            append: put.append_of(part),
+            attempt: part.attempt,
+        });
+        self.append_all(appends.collect(), IfThrottled::AppendOthers, None)
+            .await
     }
 
     async fn find_call(
         &self,
         stream: &Stream,
-        shard: &Shard,
+        shards: &[&Shard],
         attempt: CallAttempt,
-    ) -> Result<Vec<StoredRun>, AppendError> {
-        let handle = self.handle(ShardRef::of(stream, shard));
-        handle.find_call(attempt).await
+    ) -> Vec<Result<Vec<StoredRun>, AppendError>> {
+        let mut lookups = Vec::with_capacity(shards.len());
+        for shard in shards {
+            let handle = self.handle(ShardRef::of(stream, shard));
+            lookups.push(async move { handle.find_call(attempt).await });
+        }
+        join_all(lookups).await
     }
 
     async fn read(
@@ -146,7 +153,7 @@ impl ShardClient for ServedShards {
     }
 
     async fn load_sketch(&self, shard: &Shard, _: Timestamp) -> Option<LoadSketch> {
-        self.sketches.of(shard.uid)
+        self.slots.get(shard.uid)?.sketch()
     }
 
     fn limits(&self, shard: &Shard) -> Option<ShardLimits> {

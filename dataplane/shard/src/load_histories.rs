@@ -18,13 +18,14 @@ const FILE: &str = "load-history.json";
 
 /// The history of each shard with traffic.
 #[derive(Debug, Default)]
-pub struct LoadHistories(Mutex<HashMap<ShardUid, Counted>>);
+pub(crate) struct LoadHistories(Mutex<HashMap<ShardUid, Counted>>);
 
 #[derive(Debug, Default)]
 struct Counted {
     /// The counters at the last reading.
     counts: LoadCounts,
-    history: LoadHistory,
+    /// Shared while it is saved.
+    history: Arc<LoadHistory>,
 }
 
 impl LoadHistories {
@@ -35,13 +36,13 @@ impl LoadHistories {
         let growth = counts.since(known.unwrap_or_default());
         if growth != LoadCounts::default() {
             let counted = by_shard.entry(shard).or_default();
-            counted.history.add(time, growth);
+            Arc::make_mut(&mut counted.history).add(time, growth);
             counted.counts = counts;
         }
     }
 
     /// The periods with traffic that start at `since` or later.
-    pub fn periods(
+    pub(crate) fn periods(
         &self,
         shard: ShardUid,
         resolution: Resolution,
@@ -66,17 +67,19 @@ impl LoadHistories {
         let saved: HashMap<ShardUid, LoadHistory> = state_cache.load(FILE).unwrap_or_default();
         let mut by_shard = self.lock();
         for (shard, history) in saved {
-            by_shard.entry(shard).or_default().history = history;
+            by_shard.entry(shard).or_default().history = Arc::new(history);
         }
     }
 
     fn save(&self, state_cache: &StateCache) {
         let by_shard = self.lock();
         let histories = by_shard.iter();
-        let histories: HashMap<ShardUid, LoadHistory> = histories
-            .map(|(shard, counted)| (*shard, counted.history.clone()))
+        let shared: Vec<_> = histories
+            .map(|(shard, it)| (*shard, Arc::clone(&it.history)))
             .collect();
         drop(by_shard);
+        let histories: HashMap<_, &LoadHistory> =
+            shared.iter().map(|(shard, it)| (shard, &**it)).collect();
         state_cache.save(FILE, &histories);
     }
 
@@ -108,11 +111,13 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
         loop {
             ticks.tick().await;
             let now = served.clock.now();
-            served.meters.remove_idle(now);
-            for shard in served.metrics.uids() {
-                if let Some(counters) = served.metrics.counts(shard) {
+            for slot in served.slots.all() {
+                slot.free_idle_meter(now);
+                if let Some(counters) = slot.used_counters() {
                     let before = now.minus(period / 2);
-                    served.histories.add(shard, counters.counts(), before);
+                    served
+                        .histories
+                        .add(slot.shard.uid, counters.counts(), before);
                 }
             }
             if now.saturating_since(saved) >= SAVE_INTERVAL {

@@ -145,14 +145,6 @@ impl ShardMetrics {
         Arc::clone(&series.counters)
     }
 
-    /// Returns `None` if the shard was not used.
-    pub fn counts(&self, uid: ShardUid) -> Option<Arc<ShardCounters>> {
-        let by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
-        by_shard
-            .get(&uid)
-            .map(|series| Arc::clone(&series.counters))
-    }
-
     pub fn uids(&self) -> Vec<ShardUid> {
         let by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
         by_shard.keys().copied().collect()

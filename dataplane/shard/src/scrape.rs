@@ -58,11 +58,12 @@ fn reports(served: &ServedShards) -> Result<Vec<MetricFamily>, prometheus::Error
         ),
         &["reporter"],
     )?;
-    let reporter = served.meters.reporter();
+    let reporter = served.reporter.as_str();
     let count_of_reporter = count.with_label_values(&[reporter]);
-    for it in served.reports() {
+    for (slot, report) in served.reports() {
+        let it = &slot.shard;
         let (shard, uid) = (it.id.to_string(), it.uid.to_string());
-        for (signal, value) in SIGNALS.into_iter().zip(values_of(&it.report)) {
+        for (signal, value) in SIGNALS.into_iter().zip(values_of(&report)) {
             let labels = [it.stream.as_str(), &shard, &uid, reporter, signal];
             loads.with_label_values(&labels).set(value);
         }

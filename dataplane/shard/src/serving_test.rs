@@ -1,6 +1,6 @@
 //! Tests the gateway's client against the shard pod's gRPC service over a real socket.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
@@ -10,19 +10,20 @@ use anabranch_domain::catalog::{
 };
 use anabranch_domain::feature_level::{FeatureLevel, PodLevels};
 use anabranch_domain::quota::Limits;
-use anabranch_domain::shard_state::AppendToken;
+use anabranch_domain::shard_state::{AppendToken, CallId};
 use anabranch_domain::{
-    PodName, Record, ReplicaId, ShardId, ShardPhase, ShardUid, StreamUid, Timestamp,
+    HashKey, PodName, Record, ReplicaId, ShardId, ShardPhase, ShardUid, StreamUid, Timestamp,
 };
 use anabranch_process::{Clock, SystemEntropy};
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard_api::{
-    Append, AppendError, AppendResult, Appended, Attempt, KeyFile, PodAddresses, ReadBatch,
-    ReadError, ReadFrom, ReadLimits, Reader, RemoteShards, ReplicaSelector, ShardClient as _,
-    ShardLogs, ShardTarget, StateError, StateRequest, StateResponse, messages, proto as pb,
+    AppendError, AppendResult, Appended, Attempt, CallAttempt, KeyFile, KeyedRecord, PodAddresses,
+    Put, PutPart, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, RemoteShards,
+    ReplicaSelector, ShardClient as _, ShardLogs, ShardTarget, StateError, StateRequest,
+    StateResponse, messages, proto as pb,
 };
 use anabranch_store::entry::RecordKey;
-use anabranch_store::{MemoryStore, Store};
+use anabranch_store::{FaultyStore, Store};
 use bytes::Bytes;
 use bytestring::ByteString;
 use prometheus::Registry;
@@ -34,7 +35,6 @@ use tonic::transport::server::TcpIncoming;
 use tower::util::MapRequestLayer;
 
 use super::{ShardHandle, ShardLimits, ShardRegistry, StateHost};
-use crate::load_sketches::ShardSketches;
 use crate::local_shards::ServedShards;
 use crate::metrics::ShardMetrics;
 use crate::server::ShardServer;
@@ -52,19 +52,24 @@ impl Clock for Ticking {
 
 /// Records which methods of the pods are called.
 #[derive(Default)]
-struct CallRecorder {
+pub(crate) struct CallRecorder {
     methods: Mutex<Vec<String>>,
+    /// Makes the pods answer `AppendMany` as an earlier release does.
+    pub lacks_append_many: AtomicBool,
 }
 
 impl CallRecorder {
-    fn record<B>(&self, request: &http::Request<B>) {
+    fn record<B>(&self, request: &mut http::Request<B>) {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let mut methods = self.methods.lock().expect("not poisoned");
         methods.push(method.to_owned());
+        if method.starts_with("AppendMany") && self.lacks_append_many.load(Ordering::Relaxed) {
+            *request.uri_mut() = format!("{}Unknown", request.uri()).parse().expect("a URI");
+        }
     }
 
     /// The called append methods, in order.
-    fn appends(&self) -> Vec<String> {
+    pub(crate) fn appends(&self) -> Vec<String> {
         let methods = self.methods.lock().expect("not poisoned");
         let appends = methods.iter().filter(|method| method.starts_with("Append"));
         appends.cloned().collect()
@@ -81,7 +86,8 @@ pub(crate) struct Cluster {
     /// The metrics of each pod.
     pub registries: Vec<Registry>,
     keys: Arc<KeyFile>,
-    recorder: Arc<CallRecorder>,
+    pub stores: Vec<Arc<FaultyStore>>,
+    pub recorder: Arc<CallRecorder>,
     _directory: tempfile::TempDir,
 }
 
@@ -117,7 +123,7 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         listeners.push(listener);
     }
     let recorder = Arc::<CallRecorder>::default();
-    let (mut processes, mut registries) = (Vec::new(), Vec::new());
+    let (mut processes, mut registries, mut stores) = (Vec::new(), Vec::new(), Vec::new());
     for (ordinal, listener) in (0..pods).zip(listeners) {
         let name: PodName = format!("pool-{ordinal}").parse().expect("a pod's name");
         let own = ReplicaId {
@@ -132,7 +138,9 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         let peers = Peers::new(own.pod.clone(), own.node, 1, Box::new(locate));
         let registry = Registry::new();
         let way_in = (listener, Arc::clone(&recorder));
-        processes.push(pod(own, (&limits, &keys), peers, &registry, way_in).await);
+        let store = FaultyStore::new();
+        stores.push(Arc::clone(&store));
+        processes.push(pod((own, store), (&limits, &keys), peers, &registry, way_in).await);
         registries.push(registry);
     }
     let addresses = PodAddresses::Listed(addresses);
@@ -146,19 +154,19 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         processes,
         registries,
         keys,
+        stores,
         recorder,
         _directory: directory,
     }
 }
 
 async fn pod(
-    own: ReplicaId,
+    (own, store): (ReplicaId, Arc<dyn Store>),
     (limits, keys): (&Limits, &Arc<KeyFile>),
     peers: Arc<Peers>,
     metrics: &Registry,
     (listener, recorder): (TcpListener, Arc<CallRecorder>),
 ) -> JoinHandle<()> {
-    let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
     let clock: Arc<dyn Clock> = Arc::new(Ticking(AtomicU64::new(1_700_000_100_000)));
     let registry = ShardRegistry::replicated(
         store.clone(),
@@ -169,15 +177,13 @@ async fn pod(
     );
     let registry = Arc::new(registry);
     let replicas = RaftServer::new(peers, registry.clone(), CancellationToken::new());
-    let served = Arc::new(ServedShards {
+    let served = Arc::new(ServedShards::new(
         registry,
-        meters: crate::ShardMeters::new(own.pod.to_string()),
-        sketches: ShardSketches::new(&limits.shard),
-        histories: crate::LoadHistories::default(),
-        throttles: Throttles::new(limits.shard),
-        metrics: ShardMetrics::register(metrics).expect("registered"),
+        Throttles::new(limits.shard),
+        ShardMetrics::register(metrics).expect("registered"),
+        own.pod.to_string(),
         clock,
-    });
+    ));
     served.export(metrics).expect("registered");
     let disk = ShardManifest::open(store.clone(), own.node.into()).await;
     let service = ShardServer {
@@ -191,8 +197,8 @@ async fn pod(
     };
     tokio::spawn(async move {
         let serving = tonic::transport::Server::builder()
-            .layer(MapRequestLayer::new(move |request| {
-                recorder.record(&request);
+            .layer(MapRequestLayer::new(move |mut request| {
+                recorder.record(&mut request);
                 request
             }))
             .add_service(service.into_service())
@@ -260,23 +266,57 @@ impl Cluster {
     }
 
     pub(crate) async fn append(&self, shard: &Shard, texts: &[&str], token: u128) -> AppendResult {
-        let records = texts.iter().map(|text| Record {
-            partition_key: Some(ByteString::from_static("key")),
-            explicit_hash_key: None,
-            data: Bytes::copy_from_slice(text.as_bytes()),
-        });
-        let append = Append {
-            records: records.collect(),
-            token: Some(AppendToken::from_bits(token)),
-            call: None,
-            encryption_key: None,
-        };
-        self.shards
-            .append(&self.stream, shard, append, Attempt::First)
+        let records: Vec<_> = texts.iter().map(|text| ("key", *text)).collect();
+        self.append_keyed(shard, &records, token, Attempt::First)
             .await
     }
 
-    async fn read(&self, shard: &Shard) -> Result<Vec<String>, ReadError> {
+    async fn append_keyed(
+        &self,
+        shard: &Shard,
+        records: &[(&str, &str)],
+        token: u128,
+        attempt: Attempt,
+    ) -> AppendResult {
+        let mut results = self.put(&[(shard, records)], token, attempt).await;
+        results.pop().expect("one part, one result")
+    }
+
+    /// Appends records, as pairs of key and data, to several shards.
+    pub(crate) async fn put(
+        &self,
+        by_shard: &[(&Shard, &[(&str, &str)])],
+        token: u128,
+        attempt: Attempt,
+    ) -> Vec<AppendResult> {
+        let (mut records, mut parts) = (Vec::new(), Vec::new());
+        for (shard, of_shard) in by_shard {
+            parts.push(PutPart {
+                shard: Arc::new(Shard::clone(shard)),
+                places: (records.len()..).take(of_shard.len()).collect(),
+                indexes: (0..).take(of_shard.len()).collect(),
+                token: AppendToken::from_bits(token),
+                attempt,
+            });
+            records.extend(of_shard.iter().map(|(key, text)| KeyedRecord {
+                hash_key: HashKey::MIN,
+                record: Record {
+                    partition_key: Some(ByteString::from(*key)),
+                    explicit_hash_key: None,
+                    data: Bytes::copy_from_slice(text.as_bytes()),
+                },
+            }));
+        }
+        let put = Put {
+            stream: &self.stream,
+            records: &records,
+            call: Some((call_attempt(token, 1), Timestamp::EPOCH)),
+            encryption_key: None,
+        };
+        self.shards.append_many(put, &parts).await
+    }
+
+    pub(crate) async fn read(&self, shard: &Shard) -> Result<Vec<String>, ReadError> {
         let batch = self.poll(shard).await?;
         let texts = batch.records().map(|record| {
             let record = record.expect("whole");
@@ -300,6 +340,12 @@ impl Cluster {
         );
         read.await
     }
+}
+
+/// An attempt of the call that is put with `token`.
+pub(crate) fn call_attempt(token: u128, number: u32) -> CallAttempt {
+    let call = CallId(token.to_le_bytes());
+    CallAttempt { call, number }
 }
 
 pub(crate) fn appended(result: AppendResult) -> Appended {
@@ -341,7 +387,7 @@ async fn small_appends_share_a_stream_and_large_ones_use_unary_calls() {
     assert_eq!(ordinals.iter().sum::<u64>(), 3, "{ordinals:?}");
     let mut methods = cluster.recorder.appends();
     methods.sort();
-    assert_eq!(methods, ["Append", "Appends"]);
+    assert_eq!(methods, ["AppendMany", "AppendManyStream"]);
 }
 
 #[tokio::test]
@@ -390,20 +436,6 @@ async fn the_pod_enforces_the_shard_limits() {
     assert_eq!(cluster.read(&shard).await.expect("read"), ["a", "b"]);
 }
 
-fn keyed(records: &[(&'static str, &str)], token: u128) -> Append {
-    let records = records.iter().map(|(key, text)| Record {
-        partition_key: Some(ByteString::from_static(key)),
-        explicit_hash_key: None,
-        data: Bytes::copy_from_slice(text.as_bytes()),
-    });
-    Append {
-        records: records.collect(),
-        token: Some(AppendToken::from_bits(token)),
-        call: None,
-        encryption_key: None,
-    }
-}
-
 #[tokio::test]
 async fn a_throttled_record_takes_the_later_ones_of_its_key_with_it() {
     let mut limits = Limits::unlimited();
@@ -412,10 +444,8 @@ async fn a_throttled_record_takes_the_later_ones_of_its_key_with_it() {
     let shard = cluster.shard(0);
     cluster.create(&shard).await;
     let large = "x".repeat(19);
-    let append = keyed(&[("a", "1"), ("a", &large), ("b", "2"), ("a", "3")], 1);
-    let result = cluster
-        .shards
-        .append(&cluster.stream, &shard, append, Attempt::First);
+    let records = [("a", "1"), ("a", &large), ("b", "2"), ("a", "3")];
+    let result = cluster.append_keyed(&shard, &records, 1, Attempt::First);
     assert_eq!(result.await.throttled, [1, 3]);
     assert_eq!(cluster.read(&shard).await.expect("read"), ["1", "2"]);
 }
@@ -427,11 +457,10 @@ async fn a_retry_after_a_lost_response_acknowledges_no_throttled_record() {
     let cluster = cluster(limits).await;
     let shard = cluster.shard(0);
     cluster.create(&shard).await;
-    let append = || keyed(&[("a", "1"), ("b", "2"), ("c", "3")], 1);
-    let (shards, stream) = (&cluster.shards, &cluster.stream);
+    let records = [("a", "1"), ("b", "2"), ("c", "3")];
     {
         // The gateway stops waiting when the pod has the request, and never sees a response.
-        let mut lost = shards.append(stream, &shard, append(), Attempt::First);
+        let mut lost = Box::pin(cluster.append_keyed(&shard, &records, 1, Attempt::First));
         let is_throttled = || {
             let families = cluster.registries[0].gather();
             let mut families = families.iter();
@@ -450,7 +479,7 @@ async fn a_retry_after_a_lost_response_acknowledges_no_throttled_record() {
             tokio::task::yield_now().await;
         }
     }
-    let retry = shards.append(stream, &shard, append(), Attempt::Repeated);
+    let retry = cluster.append_keyed(&shard, &records, 1, Attempt::Repeated);
     assert_eq!(appended(retry.await).first_ordinal, 0);
     assert_eq!(cluster.read(&shard).await.expect("read"), ["1", "2", "3"]);
 }

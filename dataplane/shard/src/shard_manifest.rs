@@ -96,6 +96,12 @@ impl ShardManifest {
         shards.contains_key(&shard)
     }
 
+    /// Like [`Self::has`], under one lock.
+    pub(crate) fn has_each(&self, uids: impl Iterator<Item = ShardUid>) -> Vec<bool> {
+        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
+        uids.map(|uid| shards.contains_key(&uid)).collect()
+    }
+
     pub fn all(&self) -> Vec<pb::Shard> {
         let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
         shards.values().cloned().collect()

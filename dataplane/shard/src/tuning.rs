@@ -12,20 +12,23 @@ use crate::local_shards::ServedShards;
 
 impl ShardTuning for ServedShards {
     fn report(&self, shard: ShardUid) -> Option<LoadReport> {
-        let report = self.meters.report(shard, self.clock.now());
+        let report = self.slots.get(shard)?.report(self.clock.now());
         report.filter(|_| !self.is_closed(shard))
     }
 
     fn sketch(&self, shard: ShardUid) -> Option<LoadSketch> {
-        self.sketches.of(shard)
+        self.slots.get(shard)?.sketch()
     }
 
     fn default_limits(&self) -> ShardLimits {
-        self.throttles.limits()
+        *self.throttles.limits()
     }
 
     fn set_limits(&self, limits: HashMap<ShardUid, ShardLimits>) {
-        self.throttles.set_limits(limits);
+        let changed = self.throttles.replace(limits).into_iter();
+        for slot in self.slots.get_each(changed).into_iter().flatten() {
+            slot.reset_limiters();
+        }
     }
 
     fn set_async_durability(&self, shards: HashSet<ShardUid>) {

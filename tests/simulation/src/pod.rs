@@ -11,7 +11,7 @@ use anabranch_process::{Clock, Entropy as _};
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
-    ShardSketches, StoreMetrics, Throttles,
+    StoreMetrics, Throttles,
 };
 use anabranch_shard_api::KeyFile;
 use anabranch_state::LocalStates;
@@ -102,15 +102,13 @@ impl PodHost {
         );
         let registry = Arc::new(registry);
         let limits = Limits::unlimited();
-        let served = ServedShards {
-            registry: Arc::clone(&registry),
-            meters: anabranch_shard::ShardMeters::new(String::new()),
-            sketches: ShardSketches::new(&limits.shard),
-            histories: anabranch_shard::LoadHistories::default(),
-            throttles: Throttles::new(limits.shard),
-            metrics: ShardMetrics::register(&prometheus::Registry::new())?,
-            clock: Arc::clone(&clock),
-        };
+        let served = ServedShards::new(
+            Arc::clone(&registry),
+            Throttles::new(limits.shard),
+            ShardMetrics::register(&prometheus::Registry::new())?,
+            String::new(),
+            Arc::clone(&clock),
+        );
         let (is_ours, stop) = (Arc::clone(&manifest), CancellationToken::new());
         let ending = CancellationToken::new();
         let trimming = standalone::trim_periodically(

@@ -134,11 +134,16 @@ impl LoadMeter {
         self.readers.add_throttled(ordinal, now);
     }
 
-    /// `None` if the shard had no traffic within [`PEAK_WINDOW`]. The meter can then be dropped.
-    pub fn report(&self, now: Timestamp) -> Option<LoadReport> {
+    /// Whether the shard had no traffic within [`PEAK_WINDOW`]. The meter can then be dropped.
+    pub fn is_idle(&self, now: Timestamp) -> bool {
         // Traffic from the future has the time of a clock that was ahead.
-        let used_at = self.used_at.filter(|at| *at <= now.plus(RATE_WINDOW))?;
-        (now.saturating_since(used_at) <= PEAK_WINDOW).then(|| LoadReport {
+        let used_at = self.used_at.filter(|at| *at <= now.plus(RATE_WINDOW));
+        used_at.is_none_or(|at| now.saturating_since(at) > PEAK_WINDOW)
+    }
+
+    /// `None` if the shard is idle.
+    pub fn report(&self, now: Timestamp) -> Option<LoadReport> {
+        (!self.is_idle(now)).then(|| LoadReport {
             read: self.readers.load(now),
             reader_pace: self.readers.slowest_pace(now),
             ..self.writes.report(now)

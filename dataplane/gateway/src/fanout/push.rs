@@ -293,6 +293,10 @@ impl PushState {
             .fan_out_records
             .inc_by(rendered.records.len() as u64);
         self.rate_limit.charge(rendered.counted_bytes);
+        if !batch.is_empty() && batch.is_at_end() {
+            self.rate_limit
+                .pause(push.services.subscriptions.count_event());
+        }
         self.heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
         self.next = batch.next;
         self.continuation = self.continuation_after(batch);

@@ -27,6 +27,13 @@ impl RateLimit {
         self.ready_at
     }
 
+    /// Delays the next event to at least `wait` from now.
+    pub(crate) fn pause(&mut self, wait: Duration) {
+        if !wait.is_zero() {
+            self.ready_at = self.ready_at.max(Instant::now() + wait);
+        }
+    }
+
     /// Counts an event of `bytes` that is sent now.
     pub(crate) fn charge(&mut self, bytes: u64) {
         if let Some(rate) = self.bytes_per_sec {

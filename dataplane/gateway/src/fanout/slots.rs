@@ -13,8 +13,11 @@ use std::time::Duration;
 
 use anabranch_domain::ids::ShardUid;
 use anabranch_domain::time::Timestamp;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::event_pace::EventPace;
 use super::positions::ChangedPositions;
 
 /// The minimum age at which a later call can replace a subscription.
@@ -33,6 +36,7 @@ pub struct Subscriptions {
     open_max: usize,
     open: Mutex<OpenSubscriptions>,
     pub(super) positions: ChangedPositions,
+    pace: EventPace,
 }
 
 #[derive(Debug, Default)]
@@ -71,7 +75,15 @@ impl Subscriptions {
             open_max: subscriptions_max,
             open: Mutex::default(),
             positions: ChangedPositions::default(),
+            pace: EventPace::default(),
         })
+    }
+
+    /// Counts an event that has reached the end of its shard. Returns how long its subscription waits before the next one.
+    pub(super) fn count_event(&self) -> Duration {
+        let workers = Handle::current().metrics().num_workers();
+        let open = self.lock().by_key.len();
+        self.pace.count(open, workers, Instant::now())
     }
 
     /// Opens a subscription and replaces an existing one. If the existing one is younger than five seconds, the

@@ -3,13 +3,12 @@
 //!
 //! Source: <https://docs.aws.amazon.com/kinesis/latest/APIReference/API_PutRecords.html>
 
-use std::collections::BTreeMap;
-
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::{AccountId, ShardId};
 use anabranch_shard_api::messages::STORAGE_LOW_MESSAGE;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
+use bytes::BytesMut;
 
 use crate::request::put::RecordPlace;
 use crate::request::records::NumberTexts;
@@ -74,11 +73,10 @@ fn create_output(account: AccountId, stream: &Stream, outcomes: &[Outcome]) -> P
         .iter()
         .filter(|outcome| !matches!(outcome, Outcome::Stored { .. }))
         .count();
-    // Many records, few shards.
-    let mut shard_ids = BTreeMap::new();
+    let mut ids = BytesMut::with_capacity(outcomes.len() * ShardId::TEXT_LEN);
     let mut id_of = |shard: ShardId| {
-        let id = shard_ids.entry(shard);
-        Text::clone(id.or_insert_with(|| Text::from(shard.to_string())))
+        ids.extend_from_slice(&shard.text());
+        Text::from_utf8(ids.split().freeze()).expect("an ID is ASCII")
     };
     let mut numbers = NumberTexts::with_capacity(outcomes.len());
     PutRecordsOutput {

@@ -10,7 +10,6 @@ use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::shard_state::{RecentCalls, StoredRun};
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::Retry;
-use futures_util::future::join_all;
 use tracing::warn;
 
 use super::{Call, Outcome, PutTracker};
@@ -25,10 +24,11 @@ pub(super) async fn look_up(
     tracker: &mut PutTracker,
 ) -> BTreeSet<ShardId> {
     let asked = shards_to_ask(stream, tracker, services.now());
-    let lookups = asked
-        .values()
-        .map(|(shard, _)| services.shards.find_call(stream, shard, call.attempt));
-    let results = join_all(lookups).await;
+    let shards: Vec<&Shard> = asked.values().map(|(shard, _)| &***shard).collect();
+    let results = services
+        .shards
+        .find_call(stream, &shards, call.attempt)
+        .await;
     // A closed shard that is down must not keep its children from taking records.
     let waits_for_closed = call.began.elapsed() < services.put_time_limit / 2;
     let (mut stored, mut waiting, mut failed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());

@@ -13,22 +13,19 @@ mod invocation;
 mod key_order;
 mod put_tracker;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::Stream;
 use anabranch_domain::shard_state::AppendToken;
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
-use anabranch_shard_api::calls::remove_at;
-use anabranch_shard_api::{
-    Append, AppendError, AppendResult, Appended, Attempt, CallAttempt, CallPart, Retry,
-};
+pub(crate) use anabranch_shard_api::KeyedRecord;
+use anabranch_shard_api::{AppendError, Appended, Attempt, CallAttempt, Put, PutPart, Retry};
 use anabranch_store::entry::RecordKey;
-use futures_util::future::join_all;
 pub(crate) use invocation::Sender;
 pub use invocation::{Invocation, InvocationIds};
-pub(crate) use put_tracker::{KeyedRecord, Outcome, PutTracker};
+pub(crate) use put_tracker::{Outcome, PutTracker};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
@@ -96,173 +93,156 @@ pub(crate) async fn put(
     }
 }
 
-/// The records of one put for one shard.
-struct Group {
-    shard: Arc<Shard>,
-    places: Vec<usize>,
-    call: Option<Call>,
-    /// With a call: for each of `places`, how many earlier records of the put are in the shard's range.
-    indexes: Vec<u16>,
-    /// Identical in all attempts, so that the shard appends the records only once.
-    token: AppendToken,
-    /// A repeated attempt does not count towards the limits of the shard again.
-    attempt: Attempt,
-}
-
-/// Sends the pending records, and again the groups whose last result is unknown. Returns the groups whose result is
-/// still unknown.
+/// Sends the pending records, and again the `parts` whose last result is unknown. Returns the parts whose result is still
+/// unknown.
 async fn attempt(
     services: &Services,
     stream: &Stream,
     call: Option<Call>,
     tracker: &mut PutTracker,
-    mut groups: Vec<Group>,
-) -> Vec<Group> {
+    mut parts: Vec<PutPart>,
+) -> Vec<PutPart> {
     // A first attempt is always stored, whatever its ID. Boxed, so that its future stays small.
     let held = match call.filter(|call| call.attempt.number > 1) {
         Some(call) => Box::pin(earlier_attempts::look_up(services, stream, call, tracker)).await,
         None => BTreeSet::new(),
     };
-    groups.append(&mut group(services, stream, call, &held, tracker));
-    let results = match groups.as_slice() {
-        // The usual case of `PutRecord`: a single group needs no `join_all`.
-        [group] => vec![append(services, stream, group, tracker).await],
-        groups => {
-            let appends = groups
-                .iter()
-                .map(|group| append(services, stream, group, tracker));
-            join_all(appends).await
-        }
+    // A shard compares only its own tokens, so the new parts of an attempt can share one.
+    let token = AppendToken::from_bits(services.entropy.random_u128());
+    divide(stream, (call, token), &held, tracker, &mut parts);
+    let put = Put {
+        stream,
+        records: tracker.records(),
+        call: call.map(|call| (call.attempt, call.received)),
+        encryption_key: tracker.encryption_key(),
     };
-    let mut unclear = Vec::new();
-    for (mut group, result) in groups.into_iter().zip(results) {
-        set_throttled(services, stream, &mut group, &result.throttled, tracker);
+    let results = services.shards.append_many(put, &parts).await;
+    let (mut unclear, mut counts) = (Vec::new(), Counts::default());
+    for (mut part, result) in parts.into_iter().zip(results) {
+        set_throttled(&mut part, &result.throttled, tracker, &mut counts);
         match result.outcome {
             None => {}
             Some(Err(error)) if error.retry() == Retry::WithSameToken => {
-                group.attempt = Attempt::Repeated;
-                unclear.push(group);
+                part.attempt = Attempt::Repeated;
+                unclear.push(part);
             }
             // This attempt wrote nothing, but the result of the previous one is still unknown. Only a retry with the
             // same token can find out.
             Some(Err(error))
-                if error.retry() == Retry::Later && group.attempt == Attempt::Repeated =>
+                if error.retry() == Retry::Later && part.attempt == Attempt::Repeated =>
             {
-                unclear.push(group);
+                unclear.push(part);
             }
-            Some(appended) => set_outcome(services, stream, &group, appended, tracker),
+            Some(appended) => set_outcome(stream, &part, appended, tracker, &mut counts),
         }
     }
+    counts.add_to_metrics(services, stream);
     unclear
 }
 
-/// The records of a put in the range of one shard.
-#[derive(Default)]
-struct Share {
-    /// Including those that are not pending.
-    count: u16,
-    places: Vec<usize>,
-    indexes: Vec<u16>,
-}
-
-/// Groups the pending records by shard. Those of the `held` shards stay pending.
-fn group(
-    services: &Services,
+/// Adds one part for each shard with pending records. Those of the `held` shards stay pending.
+fn divide(
     stream: &Stream,
-    call: Option<Call>,
+    (call, token): (Option<Call>, AppendToken),
     held: &BTreeSet<ShardId>,
     tracker: &mut PutTracker,
-) -> Vec<Group> {
-    let mut by_shard: BTreeMap<ShardId, Share> = BTreeMap::new();
-    let mut pending = tracker.take_pending().into_iter().peekable();
+    parts: &mut Vec<PutPart>,
+) {
+    let pending = tracker.take_pending();
+    let is_pending = |place: &usize, count: usize| {
+        pending.len() == count || pending.binary_search(place).is_ok()
+    };
+    // Also those that are not pending, because the indexes count them.
+    let records = tracker.records().iter().enumerate();
+    let mut by_shard: Vec<_> = records
+        .map(|(place, it)| (stream.open_shards.shard_of(it.hash_key), place))
+        .collect();
+    by_shard.sort_unstable();
     let mut later = Vec::new();
-    for place in 0..tracker.record_count() {
-        let is_pending = pending.next_if_eq(&place).is_some();
-        let shard = stream.open_shards.shard_of(tracker.record(place).hash_key);
-        let Some(shard) = shard.filter(|shard| !held.contains(shard)) else {
-            later.extend(is_pending.then_some(place));
+    for of_shard in by_shard.chunk_by(|one, next| one.0 == next.0) {
+        let pending = of_shard.iter().map(|(_, place)| *place).enumerate();
+        let pending = pending.filter(|(_, place)| is_pending(place, by_shard.len()));
+        let id = of_shard[0].0.filter(|id| !held.contains(id));
+        let Some(shard) = id.and_then(|id| stream.shards.get(&id)) else {
+            later.extend(pending.map(|(_, place)| place));
             continue;
         };
-        let part = by_shard.entry(shard).or_default();
-        if is_pending && tracker.take_turn(place, &part.places) {
-            part.places.push(place);
-            part.indexes.extend(call.map(|_| part.count));
+        let mut places = Vec::with_capacity(of_shard.len());
+        let mut indexes = Vec::with_capacity(call.map_or(0, |_| of_shard.len()));
+        for (index, place) in pending {
+            if tracker.take_turn(place, &places) {
+                places.push(place);
+                indexes.extend(call.map(|_| u16::try_from(index).expect("at most `INDEX_MAX`")));
+            }
         }
-        part.count = part.count.saturating_add(1);
+        if !places.is_empty() {
+            parts.push(PutPart {
+                shard: Arc::clone(shard),
+                places,
+                indexes,
+                token,
+                attempt: Attempt::First,
+            });
+        }
     }
     tracker.put_back(later);
-    by_shard.retain(|_, share| !share.places.is_empty());
-    let groups = by_shard.into_iter().filter_map(|(id, share)| {
-        let shard = Arc::clone(stream.shards.get(&id)?);
-        Some(Group {
-            shard,
-            places: share.places,
-            call,
-            indexes: share.indexes,
-            token: AppendToken::from_bits(services.entropy.random_u128()),
-            attempt: Attempt::First,
-        })
-    });
-    groups.collect()
 }
 
-/// Sets the outcome of throttled records and removes them from the group.
+/// What one attempt adds to the metrics of its stream.
+#[derive(Default)]
+struct Counts {
+    incoming_bytes: usize,
+    incoming_records: usize,
+    throttled_records: usize,
+}
+
+impl Counts {
+    fn add_to_metrics(&self, services: &Services, stream: &Stream) {
+        if self.incoming_records + self.throttled_records == 0 {
+            return;
+        }
+        let of_stream = services.metrics.streams.of(&stream.name);
+        of_stream.incoming_bytes.inc_by(self.incoming_bytes as u64);
+        of_stream
+            .incoming_records
+            .inc_by(self.incoming_records as u64);
+        of_stream
+            .write_throttled
+            .inc_by(self.throttled_records as u64);
+    }
+}
+
+/// Sets the outcome of throttled records and removes them from the part.
 fn set_throttled(
-    services: &Services,
-    stream: &Stream,
-    group: &mut Group,
+    part: &mut PutPart,
     throttled: &[usize],
     tracker: &mut PutTracker,
+    counts: &mut Counts,
 ) {
     if throttled.is_empty() {
         return;
     }
-    for &place in throttled {
-        let shard = group.shard.id;
-        tracker.set_outcome(group.places[place], Outcome::Throttled { shard });
+    for &index in throttled {
+        let shard = part.shard.id;
+        tracker.set_outcome(part.places[index], Outcome::Throttled { shard });
     }
-    remove_at(&mut group.places, throttled);
-    remove_at(&mut group.indexes, throttled);
-    let of_stream = services.metrics.streams.of(&stream.name);
-    of_stream.write_throttled.inc_by(throttled.len() as u64);
-}
-
-async fn append(
-    services: &Services,
-    stream: &Stream,
-    group: &Group,
-    tracker: &PutTracker,
-) -> AppendResult {
-    let places = group.places.iter();
-    let records = places.map(|&place| tracker.record(place).record.clone());
-    let append = Append {
-        records: records.collect(),
-        token: Some(group.token),
-        call: group.call.map(|call| CallPart {
-            attempt: call.attempt,
-            indexes: group.indexes.clone(),
-            received: call.received,
-        }),
-        encryption_key: tracker.encryption_key(),
-    };
-    let shards = &services.shards;
-    shards
-        .append(stream, &group.shard, append, group.attempt)
-        .await
+    part.remove(throttled);
+    counts.throttled_records += throttled.len();
 }
 
 fn set_outcome(
-    services: &Services,
     stream: &Stream,
-    group: &Group,
+    part: &PutPart,
     appended: Result<Appended, AppendError>,
     tracker: &mut PutTracker,
+    counts: &mut Counts,
 ) {
-    let shard = &group.shard;
+    let shard = &part.shard;
     match appended {
         Ok(appended) => {
-            count_incoming(services, stream, group, tracker);
-            for (ordinal, &place) in (appended.first_ordinal..).zip(&group.places) {
+            counts.incoming_records += part.places.len();
+            for (ordinal, &place) in (appended.first_ordinal..).zip(&part.places) {
+                counts.incoming_bytes += tracker.record(place).record.counted_len();
                 let number =
                     SequenceNumber::record(shard.created, shard.id, ordinal, appended.arrival);
                 let shard = shard.id;
@@ -270,28 +250,18 @@ fn set_outcome(
             }
         }
         Err(error) if matches!(error.retry(), Retry::Later | Retry::AtChildren) => {
-            tracker.put_back(group.places.iter().copied());
+            tracker.put_back(part.places.iter().copied());
         }
         Err(failed) => {
-            warn!(stream = %stream.name, shard = %shard.id, records = group.places.len(), %failed, "append failed");
-            let outcome = match (failed, group.attempt) {
+            warn!(stream = %stream.name, shard = %shard.id, records = part.places.len(), %failed, "append failed");
+            let outcome = match (failed, part.attempt) {
                 // If the attempt is repeated, the earlier one may have written the records.
                 (AppendError::StorageLow, Attempt::First) => Outcome::StorageLow,
                 _ => Outcome::Failed,
             };
-            for &place in &group.places {
+            for &place in &part.places {
                 tracker.set_outcome(place, outcome.clone());
             }
         }
     }
-}
-
-fn count_incoming(services: &Services, stream: &Stream, group: &Group, tracker: &PutTracker) {
-    let places = group.places.iter();
-    let bytes: usize = places
-        .map(|&place| tracker.record(place).record.counted_len())
-        .sum();
-    let of_stream = services.metrics.streams.of(&stream.name);
-    of_stream.incoming_bytes.inc_by(bytes as u64);
-    of_stream.incoming_records.inc_by(group.places.len() as u64);
 }

@@ -5,16 +5,9 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::{HashKey, Record, SequenceNumber, ShardId};
+use anabranch_domain::{SequenceNumber, ShardId};
+use anabranch_shard_api::KeyedRecord;
 use anabranch_store::entry::RecordKey;
-
-/// A record with the hash key that decides its shard: the MD5 of the partition key, the producer's choice, or a random
-/// one.
-#[derive(Debug, Clone)]
-pub(crate) struct KeyedRecord {
-    pub(crate) hash_key: HashKey,
-    pub(crate) record: Record,
-}
 
 /// The result for one record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,8 +99,12 @@ impl PutTracker {
         self.decided
     }
 
-    pub(crate) fn encryption_key(&self) -> Option<Arc<RecordKey>> {
-        self.encryption_key.clone()
+    pub(crate) fn encryption_key(&self) -> Option<&Arc<RecordKey>> {
+        self.encryption_key.as_ref()
+    }
+
+    pub(crate) fn records(&self) -> &[KeyedRecord] {
+        &self.records
     }
 
     pub(crate) fn record(&self, place: usize) -> &KeyedRecord {
@@ -122,9 +119,11 @@ impl PutTracker {
 
     /// Marks records as pending again.
     pub(crate) fn put_back(&mut self, places: impl IntoIterator<Item = usize>) {
-        self.pending.extend(places);
         // Later attempts must keep the order of the request within a shard.
-        self.pending.sort_unstable();
+        for place in places {
+            let index = self.pending.partition_point(|other| *other < place);
+            self.pending.insert(index, place);
+        }
     }
 
     /// Whether no record is pending.
@@ -143,6 +142,7 @@ impl PutTracker {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_domain::{HashKey, Record};
     use bytes::Bytes;
 
     use super::*;

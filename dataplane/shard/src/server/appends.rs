@@ -3,23 +3,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_domain::ShardUid;
 use anabranch_net::rpc_stream::respond_to;
+use anabranch_shard_api::append_messages::{self, ReceivedAppend};
 use anabranch_shard_api::proto::append_call_result::Outcome as CallOutcome;
 use anabranch_shard_api::proto::append_response::Outcome;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::{
-    Append, Attempt, KeyFile, Malformed, calls, messages, proto as pb, refused,
+    AppendResult, KeyFile, Malformed, calls, messages, proto as pb, refused,
 };
+use futures_util::future::join_all;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
+use crate::local_appends::{IfThrottled, SlotAppend};
 use crate::local_shards::ServedShards;
-use crate::server::refusals::{RequestError, encryption_key, shard_ref};
+use crate::server::refusals::{RequestError, encryption_key};
 use crate::shard_manifest::ShardManifest;
+use crate::slots::Slot;
 
-#[derive(Clone)]
 pub(super) struct AppendService {
     pub served: Arc<ServedShards>,
     pub manifest: Arc<ShardManifest>,
@@ -28,109 +32,183 @@ pub(super) struct AppendService {
 }
 
 impl AppendService {
-    /// Appends the records that are within the shard's write limit. Fails if the request is malformed.
+    /// Appends the records that are within the write limits of their shards.
+    pub(super) async fn append_many(
+        &self,
+        mut request: pb::AppendManyRequest,
+    ) -> pb::AppendManyResponse {
+        let deadline = Instant::now() + Duration::from_millis(request.time_limit_ms.into());
+        let (id, key_id) = (request.id, std::mem::take(&mut request.key_id));
+        let (results, malformed) = match append_messages::many_from(request) {
+            Ok(appends) => {
+                let if_throttled = IfThrottled::AppendNothing;
+                let results = self.append_all(appends, &key_id, if_throttled, Some(deadline));
+                (results.await, String::new())
+            }
+            Err(malformed) => (Vec::new(), malformed.to_string()),
+        };
+        pb::AppendManyResponse {
+            id,
+            results,
+            malformed,
+        }
+    }
+
+    /// Serves a gateway of an earlier release. Fails if the request is malformed.
     pub(super) async fn append(
         &self,
         request: pb::AppendRequest,
-    ) -> Result<pb::AppendResponse, Status> {
-        let attempt = if request.is_admitted {
-            Attempt::Repeated
+        deadline: Option<Instant>,
+    ) -> Result<pb::AppendResponse, Malformed> {
+        let if_throttled = if request.is_all_or_nothing {
+            IfThrottled::AppendNothing
         } else {
-            Attempt::First
+            IfThrottled::AppendOthers
         };
-        let is_all_or_nothing = request.is_all_or_nothing;
-        let shard_ref = shard_ref(&self.manifest, request.shard.as_ref());
-        let decoded = shard_ref.and_then(|shard_ref| Ok((shard_ref, self.decode_append(request)?)));
-        let (shard_ref, mut append) = match decoded {
-            Ok(decoded) => decoded,
-            Err(request_error) => return Ok(refusal(request_error.into_refused()?)),
-        };
-        let (served, shard_ref) = (&self.served, shard_ref.borrowed());
-        let throttled = served.throttle(shard_ref, &mut append, attempt);
-        let outcome = if append.records.is_empty() || (is_all_or_nothing && !throttled.is_empty()) {
-            None
-        } else {
-            Some(served.append_admitted(shard_ref, append, attempt).await)
-        };
-        let outcome = outcome.map(|outcome| match outcome {
-            Ok(appended) => Outcome::Appended(pb::Appended {
-                first_ordinal: appended.first_ordinal,
-                arrival_ms: appended.arrival.as_millis(),
-            }),
-            Err(refusal) => Outcome::Refused(messages::append_error_to(&refusal)),
+        let key_id = request.key_id.clone();
+        let appends = vec![append_messages::one_from(request)?];
+        let mut results = self
+            .append_all(appends, &key_id, if_throttled, deadline)
+            .await;
+        Ok(results.pop().expect("one append, one result"))
+    }
+
+    /// One response for each append.
+    async fn append_all(
+        &self,
+        received: Vec<ReceivedAppend>,
+        key_id: &str,
+        if_throttled: IfThrottled,
+        deadline: Option<Instant>,
+    ) -> Vec<pb::AppendResponse> {
+        let key = encryption_key(&self.keys, key_id);
+        let slots = self.slots_of(received.iter().map(|it| it.shard));
+        let mut refusals = Vec::with_capacity(received.len());
+        let mut appends = Vec::with_capacity(received.len());
+        for (
+            ReceivedAppend {
+                shard,
+                mut append,
+                attempt,
+            },
+            slot,
+        ) in received.into_iter().zip(slots)
+        {
+            refusals.push(match (slot, &key) {
+                (None, _) => Some(RequestError::NoReplica(shard)),
+                (_, Err(unknown_key)) => Some(unknown_key.clone()),
+                (Some(slot), Ok(key)) => {
+                    append.encryption_key.clone_from(key);
+                    appends.push(SlotAppend {
+                        slot,
+                        append,
+                        attempt,
+                    });
+                    None
+                }
+            });
+        }
+        let results = self.served.append_all(appends, if_throttled, deadline);
+        let mut results = results.await.into_iter();
+        let responses = refusals.into_iter().map(|refusal| match refusal {
+            Some(error) => pb::AppendResponse {
+                throttled: Vec::new(),
+                outcome: Some(Outcome::Refused(refusal_of(error))),
+            },
+            None => response_of(results.next().expect("one result for each append")),
         });
-        let throttled = throttled.into_iter();
-        let throttled = throttled.map(u32::try_from).map_while(Result::ok);
-        Ok(pb::AppendResponse {
-            throttled: throttled.collect(),
-            outcome,
-        })
+        responses.collect()
+    }
+
+    /// `None` for a shard that is not in the manifest.
+    fn slots_of(&self, uids: impl Iterator<Item = ShardUid> + Clone) -> Vec<Option<Arc<Slot>>> {
+        let mut slots = self.served.slots.get_each(uids.clone());
+        let listed = self.manifest.has_each(uids.clone());
+        for ((slot, uid), is_listed) in slots.iter_mut().zip(uids).zip(listed) {
+            if !is_listed {
+                *slot = None;
+            } else if slot.is_none() {
+                let shard = messages::shard_from(self.manifest.get(uid).as_ref());
+                *slot = shard.ok().map(|it| self.served.slots.of(it.borrowed()));
+            }
+        }
+        slots
     }
 
     /// Returns what earlier attempts of a call have stored. Fails if the request is malformed.
     pub(super) async fn find_call(
         &self,
         request: &pb::FindCallRequest,
-    ) -> Result<pb::FindCallResponse, Status> {
-        let decoded = shard_ref(&self.manifest, request.shard.as_ref())
-            .and_then(|it| Ok((it, calls::attempt_from(request.attempt.as_ref())?)));
-        let found = match decoded {
-            Ok((shard_ref, attempt)) => {
-                let handle = self.served.handle(shard_ref.borrowed());
-                let found = handle.find_call(attempt).await;
-                found.map_err(|error| messages::append_error_to(&error))
-            }
-            Err(request_error) => Err(request_error.into_refused()?),
-        };
-        Ok(pb::FindCallResponse {
-            runs: found.iter().flatten().copied().map(calls::run_to).collect(),
-            refused: found.err(),
-        })
-    }
-
-    fn decode_append(&self, request: pb::AppendRequest) -> Result<Append, RequestError> {
-        let encryption_key = encryption_key(&self.keys, &request.key_id)?;
-        let records = request.records.into_iter().map(messages::record_from);
-        let records: Vec<_> = records.collect::<Result<_, _>>()?;
-        if records.is_empty() {
-            return Err(Malformed("records").into());
+    ) -> Result<pb::FindCallResponse, Malformed> {
+        let deadline = Instant::now() + Duration::from_millis(request.time_limit_ms.into());
+        let attempt = calls::attempt_from(request.attempt.as_ref())?;
+        let uids = request.uids.iter().map(|uid| messages::uid_from(uid));
+        let uids: Vec<_> = uids.collect::<Result<_, _>>()?;
+        let mut lookups = Vec::with_capacity(uids.len());
+        for (slot, uid) in self.slots_of(uids.iter().copied()).into_iter().zip(uids) {
+            let handle = slot.map(|slot| slot.handle(&self.served.registry));
+            lookups.push(async move {
+                let handle = handle.ok_or_else(|| refusal_of(RequestError::NoReplica(uid)))?;
+                let late = |_| {
+                    refused(
+                        Reason::OutcomeUnknown,
+                        "the lookup did not complete in time",
+                    )
+                };
+                let found = timeout_at(deadline, handle.find_call(attempt)).await;
+                found
+                    .map_err(late)?
+                    .map_err(|error| messages::append_error_to(&error))
+            });
         }
-        let call = request.call.map(|it| calls::part_from(&it, records.len()));
-        Ok(Append {
-            records,
-            call: call.transpose()?,
-            token: Some(messages::token_from(&request.token)?),
-            encryption_key,
+        let results = join_all(lookups)
+            .await
+            .into_iter()
+            .map(|found| pb::FoundRuns {
+                runs: found.iter().flatten().copied().map(calls::run_to).collect(),
+                refused: found.err(),
+            });
+        Ok(pb::FindCallResponse {
+            results: results.collect(),
         })
     }
 
-    /// Serves the append stream of one gateway until shutdown. Each result is sent as soon as the append completes.
+    /// Serves the stream of one gateway until shutdown. Each response is sent as soon as its appends are complete.
+    pub(super) fn stream_of_many(
+        self,
+        requests: Streaming<pb::AppendManyRequests>,
+    ) -> impl Stream<Item = Result<pb::AppendManyResponses, Status>> + Send {
+        let shutdown = self.shutdown.clone().cancelled_owned();
+        let requests = requests.map_ok(|batch| batch.requests);
+        let service = Arc::new(self);
+        let responses = respond_to(Box::pin(requests.take_until(shutdown)), move |request| {
+            let service = Arc::clone(&service);
+            async move { service.append_many(request).await }
+        });
+        responses.map_ok(|responses| pb::AppendManyResponses { responses })
+    }
+
+    /// The same for a gateway of an earlier release.
     pub(super) fn stream(
         self,
         calls: Streaming<pb::AppendCalls>,
     ) -> impl Stream<Item = Result<pb::AppendCallResults, Status>> + Send {
         let shutdown = self.shutdown.clone().cancelled_owned();
         let calls = calls.map_ok(|batch| batch.calls);
-        let results = respond_to(
-            Box::pin(calls.take_until(shutdown)),
-            move |call: pb::AppendCall| {
-                let service = self.clone();
-                async move { service.handle_call(call).await }
-            },
-        );
+        let service = Arc::new(self);
+        let results = respond_to(Box::pin(calls.take_until(shutdown)), move |call| {
+            let service = Arc::clone(&service);
+            async move { service.handle_call(call).await }
+        });
         results.map_ok(|results| pb::AppendCallResults { results })
     }
 
     async fn handle_call(&self, call: pb::AppendCall) -> pb::AppendCallResult {
-        let time_limit = Duration::from_millis(call.time_limit_ms.into());
+        let deadline = Instant::now() + Duration::from_millis(call.time_limit_ms.into());
         let request = call.request.unwrap_or_default();
-        let outcome = match timeout(time_limit, self.append(request)).await {
-            Ok(Ok(response)) => CallOutcome::Response(response),
-            Ok(Err(status)) => CallOutcome::Malformed(status.message().to_owned()),
-            Err(_) => {
-                let text = "the append did not complete within the caller's time limit";
-                CallOutcome::Response(refusal(refused(Reason::OutcomeUnknown, text)))
-            }
+        let outcome = match self.append(request, Some(deadline)).await {
+            Ok(response) => CallOutcome::Response(response),
+            Err(malformed) => CallOutcome::Malformed(malformed.to_string()),
         };
         pb::AppendCallResult {
             id: call.id,
@@ -139,9 +217,23 @@ impl AppendService {
     }
 }
 
-fn refusal(refused: pb::Refused) -> pb::AppendResponse {
+fn response_of(result: AppendResult) -> pb::AppendResponse {
+    let outcome = result.outcome.map(|outcome| match outcome {
+        Ok(appended) => Outcome::Appended(pb::Appended {
+            first_ordinal: appended.first_ordinal,
+            arrival_ms: appended.arrival.as_millis(),
+        }),
+        Err(refusal) => Outcome::Refused(messages::append_error_to(&refusal)),
+    });
+    let throttled = result.throttled.into_iter();
+    let throttled = throttled.map(u32::try_from).map_while(Result::ok);
     pb::AppendResponse {
-        throttled: Vec::new(),
-        outcome: Some(Outcome::Refused(refused)),
+        throttled: throttled.collect(),
+        outcome,
     }
+}
+
+fn refusal_of(error: RequestError) -> pb::Refused {
+    let refusal = error.into_refused();
+    refusal.unwrap_or_else(|status| refused(Reason::Failed, status.message()))
 }

@@ -4,23 +4,23 @@
 //! describes its shard.
 
 mod appends;
+mod loads;
 mod recovery;
 mod refusals;
 mod replica_facts;
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::feature_level::FeatureLevel;
-use anabranch_domain::{Bootstrap, ReplicaId, Resolution, ShardId, Timestamp};
+use anabranch_domain::{Bootstrap, ReplicaId, ShardId, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use anabranch_shard_api::proto::read_response;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
 use anabranch_shard_api::{
     KeyFile, Malformed, OwnedShardRef, ReadBatch, ReadError, Reader, StateRequest, StateResponse,
-    load_reports, messages, proto as pb, refused,
+    messages, proto as pb, refused,
 };
 use anabranch_store::{LogError, Reserve, Store};
 use futures_util::StreamExt as _;
@@ -183,10 +183,30 @@ fn control_response<T>(outcome: Result<T, ControlError>) -> pb::ControlResponse 
 #[tonic::async_trait]
 impl ShardService for ShardServer {
     type AppendsStream = BoxStream<'static, Result<pb::AppendCallResults, Status>>;
+    type AppendManyStreamStream = BoxStream<'static, Result<pb::AppendManyResponses, Status>>;
+
+    async fn append_many(
+        &self,
+        request: Request<pb::AppendManyRequest>,
+    ) -> RpcResult<pb::AppendManyResponse> {
+        let service = self.append_service();
+        Ok(Response::new(
+            service.append_many(request.into_inner()).await,
+        ))
+    }
+
+    async fn append_many_stream(
+        &self,
+        request: Request<Streaming<pb::AppendManyRequests>>,
+    ) -> RpcResult<Self::AppendManyStreamStream> {
+        let responses = self.append_service().stream_of_many(request.into_inner());
+        Ok(Response::new(responses.boxed()))
+    }
 
     async fn append(&self, request: Request<pb::AppendRequest>) -> RpcResult<pb::AppendResponse> {
-        let response = self.append_service().append(request.into_inner()).await;
-        response.map(Response::new)
+        let service = self.append_service();
+        let response = service.append(request.into_inner(), None).await;
+        response.map(Response::new).map_err(malformed)
     }
 
     async fn appends(
@@ -202,7 +222,7 @@ impl ShardService for ShardServer {
         request: Request<pb::FindCallRequest>,
     ) -> RpcResult<pb::FindCallResponse> {
         let response = self.append_service().find_call(request.get_ref()).await;
-        response.map(Response::new)
+        response.map(Response::new).map_err(malformed)
     }
 
     async fn read(&self, request: Request<pb::ReadRequest>) -> RpcResult<pb::ReadResponse> {
@@ -477,54 +497,16 @@ impl ShardService for ShardServer {
     }
 
     async fn loads(&self, request: Request<pb::LoadsRequest>) -> RpcResult<pb::LoadsResponse> {
-        let request = request.into_inner();
-        let requested = request
-            .sketches_of
-            .iter()
-            .map(|uid| messages::uid_from(uid));
-        let requested: Result<HashSet<_>, _> = requested.collect();
-        let requested = requested.map_err(malformed)?;
-        let uids = if request.is_only_sketched {
-            requested.iter().copied().collect()
-        } else {
-            self.served.metrics.uids()
-        };
-        let loads = uids.into_iter().filter_map(|uid| {
-            let counts = self.served.metrics.counts(uid)?.counts();
-            let sketch = requested
-                .contains(&uid)
-                .then(|| self.served.sketches.of(uid))
-                .flatten();
-            Some(messages::load_to(uid, counts, sketch.as_ref()))
-        });
-        let reports = request.with_reports.then(|| self.served.reports());
-        let reports = reports.iter().flatten();
-        Ok(Response::new(pb::LoadsResponse {
-            loads: loads.collect(),
-            reports: reports
-                .map(|it| load_reports::to_message(it.uid, &it.report))
-                .collect(),
-            reporter: self.served.meters.reporter().to_owned(),
-        }))
+        let response = loads::loads(&self.served, request.get_ref());
+        response.map(Response::new).map_err(malformed)
     }
 
     async fn load_history(
         &self,
         request: Request<pb::LoadHistoryRequest>,
     ) -> RpcResult<pb::LoadHistoryResponse> {
-        let request = request.into_inner();
-        let period = Duration::from_secs(request.period_seconds.into());
-        let resolution = Resolution::from_period(period);
-        let resolution =
-            resolution.ok_or_else(|| Status::invalid_argument("unknown period_seconds"))?;
-        let since = Timestamp::from_millis(request.since_ms);
-        let mut periods = Vec::new();
-        for uid in &request.uids {
-            let uid = messages::uid_from(uid).map_err(malformed)?;
-            let history = self.served.histories.periods(uid, resolution, since);
-            periods.extend(history.into_iter().map(|it| messages::period_to(uid, it)));
-        }
-        Ok(Response::new(pb::LoadHistoryResponse { periods }))
+        let response = loads::history(&self.served, request.get_ref());
+        response.map(Response::new).map_err(malformed)
     }
 
     async fn execute(
@@ -570,7 +552,10 @@ impl ShardService for ShardServer {
         } else {
             Vec::new()
         };
-        let shards = self.manifest.all();
+        let shards = match messages::uid_from(&request.get_ref().only_shard) {
+            Ok(uid) => Vec::from_iter(self.manifest.get(uid)),
+            Err(_) => self.manifest.all(),
+        };
         let requested = shards.iter().filter(|_| request.get_ref().with_replicas);
         let replicas = requested.map(|shard| facts_in_memory(&self.served.registry, shard));
         let replicas: Vec<_> = replicas.collect();
@@ -587,6 +572,7 @@ impl ShardService for ShardServer {
             shards,
             disk_used_bytes: usage.disk_bytes,
             disk_free_bytes: usage.free_bytes,
+            overloaded_seconds: self.served.registry.budget().overloaded_for().as_secs(),
             is_storage_low: usage.reserve == Reserve::Low,
             feature_level: FeatureLevel::CURRENT.0,
         }))

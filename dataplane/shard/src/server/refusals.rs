@@ -10,6 +10,7 @@ use tonic::Status;
 
 use crate::shard_manifest::ShardManifest;
 
+#[derive(Clone)]
 pub(super) enum RequestError {
     Malformed(Malformed),
     NoReplica(ShardUid),

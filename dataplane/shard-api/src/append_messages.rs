@@ -1,0 +1,142 @@
+//! Converts the parts of a put to protobuf messages and back. Pure.
+
+use std::time::Duration;
+
+use anabranch_domain::ShardUid;
+use anabranch_domain::shard_state::AppendToken;
+
+use crate::{Append, Attempt, Malformed, Put, PutPart, calls, messages, proto as pb};
+
+/// One append of a request, without the encryption key.
+#[derive(Debug)]
+pub struct ReceivedAppend {
+    pub shard: ShardUid,
+    pub append: Append,
+    pub attempt: Attempt,
+}
+
+pub(crate) fn millis(time_limit: Duration) -> u32 {
+    u32::try_from(time_limit.as_millis()).unwrap_or(u32::MAX)
+}
+
+fn key_id(put: Put<'_>) -> String {
+    let id = put.stream.encryption.as_ref();
+    id.map(|id| id.as_str().to_owned()).unwrap_or_default()
+}
+
+fn halves(bits: u128) -> (u64, u64) {
+    let half = |bits: u128| u64::try_from(bits & u128::from(u64::MAX)).expect("64 bits are left");
+    (half(bits >> 64), half(bits))
+}
+
+fn whole(high: u64, low: u64) -> u128 {
+    (u128::from(high) << 64) | u128::from(low)
+}
+
+/// The request for all `parts`. It shares the data of the records.
+pub(crate) fn many_to<'a>(
+    put: Put<'_>,
+    parts: impl Iterator<Item = &'a PutPart> + Clone,
+    time_limit: Duration,
+) -> pb::AppendManyRequest {
+    let mut records = Vec::with_capacity(parts.clone().map(|it| it.places.len()).sum());
+    let appends = parts.clone().map(|part| {
+        records.extend(put.records_of(part).cloned().map(messages::record_to));
+        let (uid_high, uid_low) = halves(part.shard.uid.to_bits());
+        let (token_high, token_low) = halves(part.token.to_bits());
+        pb::ShardAppend {
+            uid_high,
+            uid_low,
+            token_high,
+            token_low,
+            record_count: u32::try_from(part.places.len()).expect("a request has fewer records"),
+            is_admitted: part.attempt == Attempt::Repeated,
+        }
+    });
+    let appends = appends.collect();
+    let indexes = parts.flat_map(|part| &part.indexes);
+    pb::AppendManyRequest {
+        id: 0,
+        time_limit_ms: millis(time_limit),
+        key_id: key_id(put),
+        appends,
+        records,
+        call: put.call.map(|call| calls::part_to(call, indexes)),
+    }
+}
+
+/// The request for a pod of an earlier release.
+pub(crate) fn one_to(put: Put<'_>, part: &PutPart) -> pb::AppendRequest {
+    let records = put.records_of(part).cloned();
+    pb::AppendRequest {
+        shard: Some(messages::shard_to(&put.stream.name, &part.shard)),
+        token: messages::token_to(part.token),
+        records: records.map(messages::record_to).collect(),
+        key_id: key_id(put),
+        is_admitted: part.attempt == Attempt::Repeated,
+        is_all_or_nothing: true,
+        call: put.call.map(|call| calls::part_to(call, &part.indexes)),
+    }
+}
+
+/// Decodes the request of a gateway of an earlier release.
+pub fn one_from(request: pb::AppendRequest) -> Result<ReceivedAppend, Malformed> {
+    let shard = messages::shard_from(request.shard.as_ref())?.uid;
+    let records = request.records.into_iter().map(messages::record_from);
+    let records: Vec<_> = records.collect::<Result<_, _>>()?;
+    if records.is_empty() {
+        return Err(Malformed("records"));
+    }
+    let call = request.call.map(|it| calls::part_from(&it, records.len()));
+    Ok(ReceivedAppend {
+        shard,
+        append: Append {
+            records,
+            call: call.transpose()?,
+            token: Some(messages::token_from(&request.token)?),
+            encryption_key: None,
+        },
+        attempt: Attempt::of_message(request.is_admitted),
+    })
+}
+
+/// Fails if any append is malformed.
+pub fn many_from(request: pb::AppendManyRequest) -> Result<Vec<ReceivedAppend>, Malformed> {
+    let total = request.records.len();
+    if request
+        .call
+        .as_ref()
+        .is_some_and(|it| it.indexes.len() != total)
+    {
+        return Err(Malformed("indexes"));
+    }
+    let mut rest = request.records.into_iter();
+    let mut received = Vec::with_capacity(request.appends.len());
+    for append in &request.appends {
+        let (first, count) = (total - rest.len(), append.record_count as usize);
+        if count == 0 || count > rest.len() {
+            return Err(Malformed("record_count"));
+        }
+        let mut records = Vec::with_capacity(count);
+        for record in rest.by_ref().take(count) {
+            records.push(messages::record_from(record)?);
+        }
+        let call = request.call.as_ref();
+        let call = call.map(|it| calls::part_with(it, &it.indexes[first..first + count]));
+        let token = AppendToken::from_bits(whole(append.token_high, append.token_low));
+        received.push(ReceivedAppend {
+            shard: ShardUid::from_bits(whole(append.uid_high, append.uid_low)),
+            append: Append {
+                records,
+                token: Some(token),
+                call: call.transpose()?,
+                encryption_key: None,
+            },
+            attempt: Attempt::of_message(append.is_admitted),
+        });
+    }
+    if rest.len() > 0 {
+        return Err(Malformed("record_count"));
+    }
+    Ok(received)
+}

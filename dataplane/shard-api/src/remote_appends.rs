@@ -1,0 +1,141 @@
+//! Sends the parts of a put to the leaders of their shards: one message to each pod, and further ones for the parts that a
+//! pod has redirected or partly throttled. No pod waits for another.
+//!
+//! If a response is lost, the outcome is unknown, and the caller retries with the same token.
+
+use std::borrow::Cow;
+
+use anabranch_domain::PodName;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+
+use crate::redirects::{Hop, LeaderError, REDIRECTS_MAX};
+use crate::remote::RemoteShards;
+use crate::remote_client::append_timeout;
+use crate::responses::{append_result, unavailable};
+use crate::{AppendResult, Attempt, Put, PutPart, proto as pb};
+
+/// A part without a result.
+struct Pending<'a> {
+    /// Its index among the parts.
+    index: usize,
+    /// Without the `throttled` records.
+    part: Cow<'a, PutPart>,
+    throttled: Vec<usize>,
+    redirects: usize,
+}
+
+/// The responses of a pod, or why it was not called.
+type Responses = Result<Vec<pb::AppendResponse>, LeaderError>;
+
+impl RemoteShards {
+    pub(crate) async fn append_at_leaders(
+        &self,
+        put: Put<'_>,
+        parts: &[PutPart],
+    ) -> Vec<AppendResult> {
+        let mut results: Vec<Option<AppendResult>> = parts.iter().map(|_| None).collect();
+        let unsent = parts.iter().enumerate().map(|(index, part)| Pending {
+            index,
+            part: Cow::Borrowed(part),
+            throttled: Vec::new(),
+            redirects: 0,
+        });
+        let mut unsent: Vec<_> = unsent.collect();
+        let mut messages = FuturesUnordered::new();
+        loop {
+            for (pod, pending) in self.by_leader(unsent.drain(..), |it| &it.part.shard) {
+                messages.push(self.send(put, pod, pending));
+            }
+            let Some((pod, pending, responses)) = messages.next().await else {
+                break;
+            };
+            let mut responses = responses.map(Vec::into_iter);
+            for mut pending in pending {
+                let result = match (&pod, &mut responses) {
+                    (Some(pod), Ok(responses)) => {
+                        let response = responses.next().expect("one for each part");
+                        self.result_of(&mut pending, pod, response)
+                    }
+                    (_, Err(error)) => Some(unavailable(&error.to_string())),
+                    (None, Ok(_)) => unreachable!("only a pod responds"),
+                };
+                match result {
+                    Some(result) if pending.throttled.is_empty() => {
+                        results[pending.index] = Some(result);
+                    }
+                    Some(AppendResult { outcome, .. }) => {
+                        let throttled = pending.throttled;
+                        results[pending.index] = Some(AppendResult { throttled, outcome });
+                    }
+                    None => unsent.push(pending),
+                }
+            }
+        }
+        let results = results.into_iter();
+        results.map(|it| it.expect("no part is pending")).collect()
+    }
+
+    async fn send<'a>(
+        &self,
+        put: Put<'_>,
+        pod: Option<PodName>,
+        pending: Vec<Pending<'a>>,
+    ) -> (Option<PodName>, Vec<Pending<'a>>, Responses) {
+        let Some(name) = &pod else {
+            return (pod, pending, Err(LeaderError::Unassigned));
+        };
+        let responses = match self.connection(name) {
+            Ok(connection) => {
+                let limits = pending.iter().map(|it| append_timeout(&it.part.shard));
+                let time_limit = limits.min().unwrap_or_default();
+                let parts = pending.iter().map(Pending::part);
+                Ok(connection.appends.append(put, parts, time_limit).await)
+            }
+            Err(no_address) => {
+                // The pod may be down for long while other replicas lead.
+                for it in &pending {
+                    self.note_leader(&it.part.shard, name, None);
+                }
+                Err(LeaderError::NoAddress(no_address))
+            }
+        };
+        (pod, pending, responses)
+    }
+
+    /// `None` if the part must be sent again at once.
+    fn result_of(
+        &self,
+        pending: &mut Pending<'_>,
+        pod: &PodName,
+        response: pb::AppendResponse,
+    ) -> Option<AppendResult> {
+        let hop = self.note_response(&pending.part.shard, pod, &response);
+        pending.redirects += usize::from(hop == Hop::Redirected);
+        match hop {
+            Hop::Redirected if pending.redirects < REDIRECTS_MAX => return None,
+            Hop::Redirected | Hop::NoLeader => {
+                return Some(unavailable(&LeaderError::NoLeader.to_string()));
+            }
+            Hop::Answered => {}
+        }
+        let count = pending.part.places.len();
+        let result = append_result(response, count);
+        let is_partly_throttled = result.outcome.is_none() && result.throttled.len() < count;
+        if !is_partly_throttled || !pending.throttled.is_empty() {
+            return Some(result);
+        }
+        // The pod has written nothing, so the token will stand for the admitted records only.
+        let part = pending.part.to_mut();
+        part.remove(&result.throttled);
+        part.attempt = Attempt::Repeated;
+        (pending.throttled, pending.redirects) = (result.throttled, 0);
+        None
+    }
+}
+
+impl Pending<'_> {
+    fn part(&self) -> &PutPart {
+        &self.part
+    }
+}

@@ -1,0 +1,56 @@
+//! Tells the operator and the gateways about the traffic of this pod's shards.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use anabranch_domain::{Resolution, Timestamp};
+use anabranch_shard_api::{Malformed, load_reports, messages, proto as pb};
+
+use crate::local_shards::ServedShards;
+
+pub(super) fn loads(
+    served: &ServedShards,
+    request: &pb::LoadsRequest,
+) -> Result<pb::LoadsResponse, Malformed> {
+    let requested = request
+        .sketches_of
+        .iter()
+        .map(|uid| messages::uid_from(uid));
+    let requested: HashSet<_> = requested.collect::<Result<_, _>>()?;
+    let slots = if request.is_only_sketched {
+        let slots = served.slots.get_each(requested.iter().copied());
+        slots.into_iter().flatten().collect()
+    } else {
+        served.slots.all()
+    };
+    let loads = slots.into_iter().filter_map(|slot| {
+        let (uid, counts) = (slot.shard.uid, slot.used_counters()?.counts());
+        let sketch = requested.contains(&uid).then(|| slot.sketch()).flatten();
+        Some(messages::load_to(uid, counts, sketch.as_ref()))
+    });
+    let reports = request.with_reports.then(|| served.reports());
+    let reports = reports.iter().flatten();
+    Ok(pb::LoadsResponse {
+        loads: loads.collect(),
+        reports: reports
+            .map(|(slot, report)| load_reports::to_message(slot.shard.uid, report))
+            .collect(),
+        reporter: served.reporter.clone(),
+    })
+}
+
+pub(super) fn history(
+    served: &ServedShards,
+    request: &pb::LoadHistoryRequest,
+) -> Result<pb::LoadHistoryResponse, Malformed> {
+    let period = Duration::from_secs(request.period_seconds.into());
+    let resolution = Resolution::from_period(period).ok_or(Malformed("period_seconds"))?;
+    let since = Timestamp::from_millis(request.since_ms);
+    let mut periods = Vec::new();
+    for uid in &request.uids {
+        let uid = messages::uid_from(uid)?;
+        let history = served.histories.periods(uid, resolution, since);
+        periods.extend(history.into_iter().map(|it| messages::period_to(uid, it)));
+    }
+    Ok(pb::LoadHistoryResponse { periods })
+}

@@ -3,9 +3,11 @@
 //! Removes what the derived schemas contain and an API server warns about or does not need: number formats of Rust, which
 //! Kubernetes does not know, and `nullable`, because the API server prunes `null` values.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, JSON,
+};
 use kube::{CustomResourceExt, ResourceExt as _};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::{DataStream, Pipe, Reshard, Shard, ShardPool, StreamConsumer, labels};
 
@@ -14,7 +16,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
     [
         DataStream::crd(),
         ShardPool::crd(),
-        Shard::crd(),
+        with_default_phase(Shard::crd()),
         Reshard::crd(),
         StreamConsumer::crd(),
         Pipe::crd(),
@@ -22,6 +24,18 @@ pub fn all() -> Vec<CustomResourceDefinition> {
     .into_iter()
     .map(for_kubernetes)
     .collect()
+}
+
+/// A status cannot be written with the creation of its object. The default saves a write for each new shard.
+fn with_default_phase(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {
+    let statuses = definition.spec.versions.iter_mut().filter_map(|version| {
+        let schema = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
+        schema.properties.as_mut()?.get_mut("status")
+    });
+    for status in statuses {
+        status.default = Some(JSON(json!({ "phase": "Creating" })));
+    }
+    definition
 }
 
 fn for_kubernetes(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {

@@ -197,6 +197,8 @@ spec:
             - uid
             type: object
           status:
+            default:
+              phase: Creating
             description: Observed state of the shard.
             properties:
               closedAt:

@@ -64,6 +64,9 @@ impl Server {
                     return refused(StatusCode::CONFLICT);
                 }
                 body["metadata"]["uid"] = json!(path);
+                if path.starts_with(SHARDS) {
+                    body["status"] = json!({ "phase": "Creating" });
+                }
                 (StatusCode::CREATED, state.put(path, body))
             }
             Method::PATCH => {
@@ -150,8 +153,8 @@ fn list(catalog: &KubernetesCatalog, server: &Server) {
         }
     }
     let shared = &catalog.shared;
-    shared.apply(Event::Stream(all(server, STREAMS)));
-    shared.apply(Event::Shard(all(server, SHARDS)));
+    shared.apply([Event::Stream(all(server, STREAMS))]);
+    shared.apply([Event::Shard(all(server, SHARDS))]);
     for kind in watch_objects::kinds(shared.config.role) {
         shared.mark_listed(kind);
     }
@@ -260,7 +263,13 @@ async fn replicas_are_not_reassigned_from_outdated_pods() {
     );
     for pod in ["clicks-shards-0", "clicks-shards-1"] {
         let pod = pod.parse().expect("a valid pod name");
-        let result = catalog.assign_replicas(&stream, shard, &[], &[pod]).await;
+        let assignment = Assignment {
+            stream: &stream,
+            shard,
+            from: &[],
+            to: &[pod],
+        };
+        let result = catalog.assign_replicas(&[assignment]).await;
         result.expect("written or skipped");
     }
     let placed = server.object(&format!("{SHARDS}/clicks-0"));
@@ -389,6 +398,12 @@ async fn the_health_of_a_shard_makes_no_snapshot_and_ends_with_its_stream() {
             "",
         )],
     };
+    let (mut versions, voters) = (catalog.subscribe(), ["p-0".parse().expect("a pod")]);
+    for shard in stream.shards.keys() {
+        let written = catalog.report_replicas(&stream.name, *shard, None, &voters);
+        written.await.expect("written");
+    }
+    assert!(versions.borrow_and_update().has_changed());
     let now = anabranch_crds::Time::from_millis(1_000).expect("a time");
     let written = catalog.report_shard_health(|| stream.shards.keys().map(update).collect(), now);
     written.await.expect("written");
@@ -403,4 +418,51 @@ async fn the_health_of_a_shard_makes_no_snapshot_and_ends_with_its_stream() {
     let cleared = catalog.clear_health_of_retained_shards().await;
     cleared.expect("written");
     assert!(status()["leader"].is_null() && status()["conditions"].is_null());
+}
+
+#[tokio::test]
+async fn a_new_shard_takes_two_writes_and_all_assignments_make_one_snapshot() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let patch = |path: &str, patch| {
+        let mut state = server.0.lock().expect("not poisoned");
+        state.patch(path.to_owned(), &patch);
+    };
+    patch(
+        &format!("{STREAMS}/clicks"),
+        json!({ "spec": { "shards": 100 } }),
+    );
+    let catalog = initialized(&server).await;
+    let before = catalog.snapshot();
+    let (stream, pods) = (&before.streams["clicks"], ["p-0".parse().expect("a pod")]);
+    let assignments = stream.shards.keys().map(|shard| Assignment {
+        stream: &stream.name,
+        shard: *shard,
+        from: &[],
+        to: &pods,
+    });
+    // Its conflict does not keep the others from being assigned.
+    patch(&format!("{SHARDS}/clicks-3"), json!({}));
+    let assignments: Vec<_> = assignments.collect();
+    catalog
+        .assign_replicas(&assignments)
+        .await
+        .expect("written");
+    let after = catalog.snapshot();
+    let shards = after.streams["clicks"].shards.values();
+    assert_eq!(shards.filter(|it| it.replicas == pods).count(), 99);
+    assert_eq!(after.version, before.version + 1);
+    // The finalizer and the status of the stream are the other two.
+    assert_eq!(server.0.lock().expect("not poisoned").patches, 102);
+}
+
+#[tokio::test]
+async fn a_lease_that_cannot_be_listed_shows_no_operator() {
+    let server = Server::default();
+    let catalog = catalog(&server, Role::Gateway);
+    let following = catalog.follow_operator(server.client());
+    let _ = tokio::time::timeout(Duration::from_millis(10), following).await;
+    let now = std::time::Instant::now();
+    assert!(!catalog.has_operator_lease_expired(now));
+    assert!(catalog.has_operator_lease_expired(now + LEASE_DURATION * 2));
 }

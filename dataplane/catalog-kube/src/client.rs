@@ -29,7 +29,7 @@ pub(crate) enum WriteError {
 }
 
 /// Resource versions by kind and object name.
-type Versions = HashMap<(u8, String), String>;
+pub(crate) type Versions = HashMap<(u8, String), String>;
 
 /// Writes, and the object versions that they are based on.
 #[derive(Debug)]

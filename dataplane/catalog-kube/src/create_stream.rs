@@ -40,7 +40,7 @@ impl KubernetesCatalog {
         };
         let shards = planned.writes.iter().filter(|it| it.kind == Kind::Shard);
         let shards = shards.count();
-        Self::ignore_conflict(self.shared.execute(planned).await)?;
+        Self::ignore_conflict(self.shared.execute_in_stages(planned).await)?;
         info!(object, shards, "created the shards of a new stream");
         Ok(())
     }
@@ -258,7 +258,16 @@ impl KubernetesCatalog {
         object: &DataStream,
         conditions: &[Condition],
     ) -> Result<bool, CatalogError> {
-        let status = json!({ "conditions": conditions });
+        self.try_write_status(object, json!({ "conditions": conditions }))
+            .await
+    }
+
+    /// Like [`Self::write_conditions`], for any fields.
+    pub async fn try_write_status(
+        &self,
+        object: &DataStream,
+        status: Value,
+    ) -> Result<bool, CatalogError> {
         let written = self.patch_status(object, status).await;
         let is_written = written.is_ok();
         Self::ignore_conflict(written).map(|()| is_written)

@@ -18,6 +18,7 @@ mod client;
 mod create_stream;
 mod deadline;
 mod error_text;
+mod execute;
 mod issuer_keys;
 mod merge_patch;
 mod object_name;
@@ -70,6 +71,7 @@ pub use pipes::Pipes;
 pub use pod_addresses::follow_pod_addresses;
 pub use recover::{ShardObjects, ShardOrigin};
 pub use release_tls::follow_tls_removal;
+pub use replicas::Assignment;
 pub use restore::Restored;
 pub use secrets::{LabelledSecret, fill_secret, follow_secret, follow_secrets};
 pub use shard_health::{HEALTH_WRITES_MAX, ShardHealthUpdate};
@@ -301,19 +303,27 @@ impl Shared {
         self.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Applies an event, and publishes a snapshot with its effects.
-    fn apply(&self, event: Event) {
+    /// Applies events in order, and publishes one snapshot with their effects.
+    fn apply(&self, events: impl IntoIterator<Item = Event>) {
         let mut view = self.view();
-        if matches!(event, Event::Account(_)) {
-            view.objects.apply(event);
-            return self.publish_account(&view);
+        let (mut touched, mut has_new_voters) = (BTreeSet::new(), false);
+        for event in events {
+            let is_account = matches!(event, Event::Account(_));
+            has_new_voters |= view.objects.changes_voters(&event);
+            touched.append(&mut view.objects.apply(event));
+            if is_account {
+                self.publish_account(&view);
+            }
         }
-        let touched = view.objects.apply(event);
         let mut names = BTreeSet::new();
         for object in &touched {
             names.extend(view.index(object));
         }
         self.publish(&mut view, &names);
+        // The snapshot does not have the voters, but the next step of a move waits for them.
+        if has_new_voters {
+            self.version.send_modify(|_| {});
+        }
     }
 
     /// Marks a kind as listed. After the last kind, publishes the first complete snapshot.
@@ -371,7 +381,7 @@ impl Shared {
         let _guard = self.write_lock.lock().await;
         for _ in 0..CONFLICTS_MAX {
             let planned = self.plan(&change)?;
-            match self.execute(planned).await {
+            match self.execute_in_stages(planned).await {
                 Ok(()) => return Ok(self.newest.load_full()),
                 Err(WriteError::Conflict) => {
                     debug!("conflicting update of custom resources, retrying");
@@ -402,28 +412,6 @@ impl Shared {
         let names = KnownNames::of(&view, &self.config);
         let writes = writes::writes(&before, &after, &touched, role, &names, new);
         Ok(Planned::on(&view.objects, writes))
-    }
-
-    /// Executes writes one after the other, and applies each response to the view at once.
-    async fn execute(&self, planned: Planned) -> Result<(), WriteError> {
-        let Planned {
-            writes,
-            mut versions,
-        } = planned;
-        for write in writes {
-            let owner = {
-                let view = self.view();
-                view.objects.streams.get(&write.stream).cloned()
-            };
-            let event = self
-                .api
-                .write(&write, owner.as_ref(), &mut versions)
-                .await?;
-            if let Some(event) = event {
-                self.apply(event);
-            }
-        }
-        Ok(())
     }
 }
 
@@ -539,7 +527,7 @@ impl Catalog for KubernetesCatalog {
     }
 
     fn is_operator_down(&self) -> bool {
-        self.has_operator_lease_expired()
+        self.has_operator_lease_expired(std::time::Instant::now())
     }
 
     /// Without a pool for new streams, each gets new pods.

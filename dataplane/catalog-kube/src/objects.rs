@@ -135,6 +135,17 @@ impl Objects {
         }
     }
 
+    pub(crate) fn changes_voters(&self, event: &Event) -> bool {
+        fn voters(shard: &Shard) -> Option<&Vec<String>> {
+            shard.status.as_ref().map(|status| &status.voters)
+        }
+        let Event::Shard(Change::Applied(after)) = event else {
+            return false;
+        };
+        let before = self.shards.get(&after.name_any());
+        before.is_some_and(|before| voters(before) != voters(after))
+    }
+
     pub(crate) fn shards_of(&self, stream: &str) -> impl Iterator<Item = &Shard> {
         self.shards.of(stream)
     }

@@ -21,27 +21,31 @@ pub(crate) struct SeenLease {
 }
 
 impl KubernetesCatalog {
-    /// Watches the Lease until the future is dropped.
+    /// Watches the Lease until the future is dropped. A Lease that cannot be listed expires as a missing one does.
     pub async fn follow_operator(&self, client: kube::Client) {
+        self.note_lease(None);
         let api = kube::Api::<Lease>::namespaced(client, &self.shared.config.namespace);
         let filter = Config::default().fields(&format!("metadata.name={LEASE_NAME}"));
         let (key, read) = (Lease::name_any, Lease::resource_version);
         follow_all(api, filter, "the operator's Lease", key, read, |all| {
-            let version = all.get(LEASE_NAME).cloned().flatten();
-            let seen = self.shared.operator_lease.lock();
-            let mut seen = seen.unwrap_or_else(PoisonError::into_inner);
-            if seen.as_ref().is_none_or(|it| it.version != version) {
-                let since = Instant::now();
-                *seen = Some(SeenLease { version, since });
-            }
+            self.note_lease(all.get(LEASE_NAME).cloned().flatten());
         })
         .await;
     }
 
-    /// False while the Lease has never been listed.
-    pub(crate) fn has_operator_lease_expired(&self) -> bool {
+    fn note_lease(&self, version: Option<String>) {
+        let seen = self.shared.operator_lease.lock();
+        let mut seen = seen.unwrap_or_else(PoisonError::into_inner);
+        if seen.as_ref().is_none_or(|it| it.version != version) {
+            let since = Instant::now();
+            *seen = Some(SeenLease { version, since });
+        }
+    }
+
+    /// False in a process that does not watch the Lease.
+    pub(crate) fn has_operator_lease_expired(&self, now: Instant) -> bool {
         let seen = self.shared.operator_lease.lock();
         let seen = seen.unwrap_or_else(PoisonError::into_inner);
-        (seen.as_ref()).is_some_and(|it| it.since.elapsed() > LEASE_DURATION)
+        (seen.as_ref()).is_some_and(|it| now.saturating_duration_since(it.since) > LEASE_DURATION)
     }
 }

@@ -14,6 +14,15 @@ use crate::{KubernetesCatalog, writes};
 /// For each call, so that a large stream does not delay the reconcile of the others.
 const POOL_CHANGES_MAX: usize = 100;
 
+/// A change of the pods of a shard.
+#[derive(Debug, Clone, Copy)]
+pub struct Assignment<'a> {
+    pub stream: &'a StreamName,
+    pub shard: ShardId,
+    pub from: &'a [PodName],
+    pub to: &'a [PodName],
+}
+
 impl KubernetesCatalog {
     /// Writes the voters of a shard to its status, if they have changed. `leader` is written only to a status that
     /// [`Self::report_shard_health`] has not written yet.
@@ -73,19 +82,30 @@ impl KubernetesCatalog {
         voters.collect()
     }
 
-    /// Assigns the replicas of a shard to `pods`, if they are still assigned to `from`.
+    /// Makes those `assignments` whose shard is still assigned to their `from`.
     pub async fn assign_replicas(
         &self,
-        stream: &StreamName,
-        shard: ShardId,
-        from: &[PodName],
-        pods: &[PodName],
+        assignments: &[Assignment<'_>],
     ) -> Result<(), CatalogError> {
-        self.write_shard(stream, shard, |known| {
-            let is_unchanged = are_names_of(&known.spec.replicas, from);
-            is_unchanged.then(|| Verb::Patch(json!({ "spec": { "replicas": pods } })))
-        })
-        .await
+        // The usual case. It does not wait for the write lock.
+        if assignments.is_empty() {
+            return Ok(());
+        }
+        let _guard = self.shared.write_lock.lock().await;
+        let planned = {
+            let view = self.shared.view();
+            let writes = assignments.iter().filter_map(|it| {
+                let (object, known) = view.shard(it.stream, it.shard)?;
+                are_names_of(&known.spec.replicas, it.from).then(|| Write {
+                    kind: writes::Kind::Shard,
+                    name: known.name_any(),
+                    stream: object,
+                    verb: Verb::Patch(json!({ "spec": { "replicas": it.to } })),
+                })
+            });
+            Planned::on(&view.objects, writes.collect())
+        };
+        Self::ignore_conflict(self.shared.execute_in_stages(planned).await)
     }
 
     /// Gives the shards of a stream to `pool`, unless their current pool `is_paused`. That pool then moves the replicas.

@@ -104,6 +104,7 @@ pub(crate) fn differs_only_in_health(before: &Shard, after: &Shard) -> bool {
     (before.metadata.resource_version).clone_from(&after.metadata.resource_version);
     if let (Some(before), Some(after)) = (&mut before.status, &after.status) {
         before.leader.clone_from(&after.leader);
+        before.voters.clone_from(&after.voters);
         before.conditions.clone_from(&after.conditions);
     }
     before == *after

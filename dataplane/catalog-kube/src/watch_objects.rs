@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::future::ready;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::{Stream, StreamExt as _, join};
+use futures_util::stream::{BoxStream, select_all};
+use futures_util::{Stream, StreamExt as _};
 use kube::core::{DeserializeGuard, NamespaceResourceScope};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::utils::{Backoff, ResetTimerBackoff};
 use kube::runtime::watcher::{self, Config, watcher};
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
+use tokio::time::timeout_at;
 use tracing::{debug, warn};
 
 use super::{Role, Shared, account};
@@ -137,31 +140,58 @@ impl Shared {
     }
 }
 
-/// Watches all kinds until the future is dropped.
+/// A new snapshot costs time in proportion to the size of the changed streams. After one, events are collected for this many
+/// times as long, so a change of hundreds of shards takes a tenth of a core in each process.
+const PAUSE_FACTOR: u32 = 9;
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+const BATCH_EVENTS_MAX: usize = 1024;
+
+/// An event, with the name of its kind if it is the complete list.
+type Watched = (Event, Option<&'static str>);
+
+/// Watches all kinds until the future is dropped. Their events share one queue, so none overtakes an earlier one.
 pub(crate) async fn follow(shared: &Arc<Shared>) {
     let [streams, shards, reshards, consumers, account] = KINDS;
     let all = Config::default();
-    let one = Config::default().fields(&format!("metadata.name={}", account::OBJECT));
-    let account = async {
-        if shared.config.role == Role::Gateway {
-            watch_kind(shared, account, one, Event::Account).await;
-        }
-    };
-    join!(
+    let mut watches = vec![
         watch_kind(shared, streams, all.clone(), Event::Stream),
         watch_kind(shared, shards, all.clone(), Event::Shard),
         watch_kind(shared, reshards, all.clone(), Event::Reshard),
         watch_kind(shared, consumers, all, Event::Consumer),
-        account,
-    );
+    ];
+    if shared.config.role == Role::Gateway {
+        let one = Config::default().fields(&format!("metadata.name={}", account::OBJECT));
+        watches.push(watch_kind(shared, account, one, Event::Account));
+    }
+    let mut watched = select_all(watches);
+    let mut due = Instant::now();
+    while let Some((event, mut listed)) = watched.next().await {
+        let mut events = vec![event];
+        // A list does not wait: it would replace the responses to later writes.
+        while listed.is_none()
+            && events.len() < BATCH_EVENTS_MAX
+            && Instant::now() < due
+            && let Ok(Some((event, kind))) = timeout_at(due.into(), watched.next()).await
+        {
+            events.push(event);
+            listed = kind;
+        }
+        let start = Instant::now();
+        shared.apply(events);
+        if let Some(kind) = listed {
+            shared.mark_listed(kind);
+        }
+        due = Instant::now() + (start.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
+    }
 }
 
-async fn watch_kind<T>(
-    shared: &Shared,
+fn watch_kind<'a, T>(
+    shared: &'a Shared,
     name: &'static str,
     filter: Config,
-    event: impl Fn(Change<T>) -> Event,
-) where
+    event: fn(Change<T>) -> Event,
+) -> BoxStream<'a, Watched>
+where
     T: Resource<DynamicType = (), Scope = NamespaceResourceScope>
         + Clone
         + Debug
@@ -170,25 +200,23 @@ async fn watch_kind<T>(
         + 'static,
 {
     let api: kube::Api<DeserializeGuard<T>> = shared.api.guarded();
-    let mut events = pin!(watch_events(api, filter));
     let mut changes = ChangeBuilder::default();
-    while let Some(next) = events.next().await {
-        match next {
+    let watched = watch_events(api, filter).filter_map(move |next| {
+        ready(match next {
             Ok(next) => {
-                let is_listed = matches!(next, watcher::Event::InitDone);
-                if let Some(change) = changes.push(name, next) {
-                    shared.apply(event(change));
-                }
-                if is_listed {
-                    shared.mark_listed(name);
-                }
+                let listed = matches!(next, watcher::Event::InitDone).then_some(name);
+                changes
+                    .push(name, next)
+                    .map(|change| (event(change), listed))
             }
             Err(failure) => {
                 shared.view().failed_at = Some(Instant::now());
                 warn!(kind = name, %failure, "watch failed, retrying");
+                None
             }
-        }
-    }
+        })
+    });
+    watched.boxed()
 }
 
 /// Converts the watch events of one kind to changes. If this release cannot parse an object, because a later release

@@ -5,8 +5,8 @@
 //! opens its children.
 
 use anabranch_domain::catalog::{
-    Consumer, ConsumerStatus, ObjectKey, Reshard, ReshardId, ReshardKind, Shard, Snapshot, Stream,
-    StreamStatus,
+    Consumer, ConsumerStatus, ObjectKey, Reshard, ReshardId, ReshardKind, Shard, ShardStatus,
+    Snapshot, Stream, StreamStatus,
 };
 use anabranch_domain::{ConsumerArn, ConsumerName, StreamName, StreamUid};
 use serde_json::{Value, json};
@@ -290,7 +290,9 @@ impl<'a> Planner<'a> {
                 let spec = rendering::new_shard_spec(new, &stream, name, uid, &pool);
                 let verb = Verb::Create(json!({ "spec": spec }));
                 self.push(Kind::Shard, object.clone(), &stream, verb);
-                let status = Some(rendering::shard_status(new));
+                // That phase is the default of the CRD.
+                let status =
+                    (new.status != ShardStatus::Creating).then(|| rendering::shard_status(new));
                 self.patch_status(Kind::Shard, &object, &stream, status);
             }
             (Some(old), Some(new)) => {

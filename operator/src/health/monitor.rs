@@ -22,6 +22,8 @@ use super::tracker::{Answer, Tracker};
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The same while there are new shards: their stream waits for the report to become ready.
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
+/// A round costs time in proportion to the shards, so with hundreds of them the shorter interval grows.
+const INTERVAL_PER_SHARD: Duration = Duration::from_millis(1);
 /// How long a round waits for answers. A later one is part of the next report.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first round has no earlier answers, so it waits until every request has ended.
@@ -89,10 +91,17 @@ impl HealthMonitor {
             let known_voters = |stream: &_| self.catalog.reported_voters(stream);
             let now = (Instant::now(), SystemClock.now());
             self.publish(tracker.report(&self.catalog.snapshot(), known_voters, now));
+            let shards = catalog
+                .streams
+                .values()
+                .map(|it| it.shards.len())
+                .sum::<usize>();
+            let shortest = INTERVAL_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
+            let shortest = shortest.clamp(INTERVAL_MIN, INTERVAL);
             loop {
                 let now = (Instant::now(), SystemClock.now());
                 let is_urgent = tracker.has_new_shards(&self.catalog.snapshot(), now);
-                let interval = if is_urgent { INTERVAL_MIN } else { INTERVAL };
+                let interval = if is_urgent { shortest } else { INTERVAL };
                 tokio::select! {
                     () = sleep_until(start + interval) => break,
                     Some((pod, answer)) = requests.next() => {

@@ -27,6 +27,8 @@ const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 const BUSY_INTERVAL: Duration = Duration::from_millis(300);
 /// Changes within this time are reconciled together.
 const DEBOUNCE: Duration = Duration::from_millis(250);
+/// A reconcile asks the leader of every shard. While no replica is changing, that time grows with their number.
+const DEBOUNCE_PER_SHARD: Duration = Duration::from_millis(3);
 
 pub struct ReplicaController {
     pub(super) catalog: Arc<KubernetesCatalog>,
@@ -59,14 +61,22 @@ impl ReplicaController {
         let mut versions = self.catalog.subscribe();
         loop {
             versions.mark_unchanged();
-            let interval = if self.reconcile_all().await {
-                BUSY_INTERVAL
+            let (interval, debounce) = if self.reconcile_all().await {
+                (BUSY_INTERVAL, DEBOUNCE)
             } else {
-                RECONCILE_INTERVAL
+                let snapshot = self.catalog.snapshot();
+                let shards = snapshot
+                    .streams
+                    .values()
+                    .map(|it| it.shards.len())
+                    .sum::<usize>();
+                let debounce = DEBOUNCE_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
+                let debounce = debounce.clamp(DEBOUNCE, RECONCILE_INTERVAL);
+                (RECONCILE_INTERVAL.saturating_sub(debounce), debounce)
             };
             let _ = timeout(interval, versions.changed()).await;
             // Limits the rate of reconciles when the catalog changes often.
-            tokio::time::sleep(DEBOUNCE).await;
+            tokio::time::sleep(debounce).await;
         }
     }
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import threading
 import time
 
+import pytest
+
 from harness import kinesis as k
 from harness.load import Journal, Load, verify
 
@@ -56,6 +58,23 @@ def test_no_put_fails_and_nothing_is_lost(server, kinesis, make_stream):
             ),
         )
     load.stop()
+    assert not journal.refused, f"{len(journal.refused)} puts failed: {journal.refused[:3]}"
+    assert not journal.in_doubt
+    assert verify(server, name, journal) == len(journal.acked)
+
+
+@pytest.mark.nightly
+def test_400_shards_become_800_without_a_failed_put(server, kinesis, make_stream):
+    began = time.monotonic()
+    name, journal = make_stream(400), Journal()
+    print(f"400 shards are active: {time.monotonic() - began:.1f} s")
+    load = Load(server, name, journal, producers=4).start()
+    began = time.monotonic()
+    kinesis.update_shard_count(StreamName=name, TargetShardCount=800, ScalingType="UNIFORM_SCALING")
+    k.wait_active(kinesis, name)
+    print(f"400 shards become 800: {time.monotonic() - began:.1f} s")
+    load.stop()
+    assert len(k.open_shards(kinesis, name)) == 800
     assert not journal.refused, f"{len(journal.refused)} puts failed: {journal.refused[:3]}"
     assert not journal.in_doubt
     assert verify(server, name, journal) == len(journal.acked)

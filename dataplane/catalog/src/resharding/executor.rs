@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_domain::catalog::{
     BeginOperations, Change, ChangeError, FinishOperations, FinishedOperation, NewOperation,
@@ -13,8 +14,9 @@ use anabranch_domain::{ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Tim
 use anabranch_process::Entropy;
 use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
 use anabranch_store::{StoreError, failpoints as store_failpoints};
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::failpoints;
@@ -23,6 +25,8 @@ use crate::{Catalog, CatalogError};
 /// Consecutive rounds that may fail because another process changed the stream. Each such change is progress of the
 /// reshard, so a higher number indicates a bug.
 const OVERTAKEN_MAX: u32 = 8;
+/// How long a round waits for the operator to give new children their pods. Without them, their creation then fails.
+const ASSIGNMENT_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Executes reshards. Two executors on the same stream are safe, but not faster.
 pub struct Executor {
@@ -110,15 +114,35 @@ impl Executor {
         if steps.is_empty() {
             return Ok(RoundResult::Complete);
         }
+        // No put waits yet: only a later step closes a parent.
+        let is_creating = steps.iter().all(|it| matches!(it, Step::CreateLog { .. }));
+        if is_creating && awaits_pods(stream) && self.wait_for_pods(stream).await {
+            return Ok(RoundResult::Progress);
+        }
         let current = Round {
             stream,
             reshard,
             facts: &facts,
         };
-        match try_join_all(steps.into_iter().map(|step| self.execute(&current, step))).await {
-            Ok(_) => Ok(RoundResult::Progress),
-            Err(failure) => or_overtaken(failure),
+        // A step that fails must not cancel those of other operations: puts may wait for them.
+        let results = join_all(steps.into_iter().map(|step| self.execute(&current, step))).await;
+        match results.into_iter().find_map(Result::err) {
+            None => Ok(RoundResult::Progress),
+            Some(failure) => or_overtaken(failure),
         }
+    }
+
+    /// Returns whether the children have their pods now, or the stream is gone.
+    async fn wait_for_pods(&self, stream: &Stream) -> bool {
+        let mut versions = self.catalog.subscribe();
+        let assigned = async {
+            while (self.catalog.snapshot().still_serving(stream)).is_some_and(|it| awaits_pods(it))
+            {
+                versions.changed().await.ok()?;
+            }
+            Some(())
+        };
+        matches!(timeout(ASSIGNMENT_WAIT_MAX, assigned).await, Ok(Some(())))
     }
 
     /// The log states of all parents and children in running operations.
@@ -319,6 +343,21 @@ impl Executor {
         self.catalog.commit(change).await?;
         Ok(())
     }
+}
+
+/// Whether a running operation has a child without pods. On a single server, its parent has none either.
+fn awaits_pods(stream: &Stream) -> bool {
+    let has_pods = |id: &ShardId| {
+        stream
+            .shards
+            .get(id)
+            .is_some_and(|it| !it.replicas.is_empty())
+    };
+    let mut running = stream
+        .running_reshard()
+        .into_iter()
+        .flat_map(|it| &it.running);
+    running.any(|it| it.parents.iter().any(has_pods) && !it.children.iter().all(has_pods))
 }
 
 /// The shard of a step. Steps come from the same snapshot, so only a damaged catalog lacks the shard.

@@ -549,6 +549,8 @@ struct ConcurrencyProbe {
     logs: Arc<ShardRegistry>,
     closing: AtomicUsize,
     closing_max: AtomicUsize,
+    /// Its log cannot be created.
+    broken: Option<ShardId>,
 }
 
 impl ShardLogs for ConcurrencyProbe {
@@ -556,6 +558,9 @@ impl ShardLogs for ConcurrencyProbe {
         &'a self,
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<Option<ShardFacts>, LogsError>> {
+        if self.broken == Some(target.shard.id) {
+            return Box::pin(async { Ok(None) });
+        }
         self.logs.facts(target)
     }
 
@@ -567,6 +572,9 @@ impl ShardLogs for ConcurrencyProbe {
     }
 
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
+        if self.broken == Some(target.shard.id) {
+            return Box::pin(async { Err(log_crashed()) });
+        }
         self.logs.create(target)
     }
 
@@ -616,6 +624,7 @@ async fn independent_operations_of_a_reshard_run_concurrently() {
         logs: process.shards.clone(),
         closing: AtomicUsize::new(0),
         closing_max: AtomicUsize::new(0),
+        broken: None,
     });
     process
         .executor_with(probe.clone())
@@ -624,4 +633,27 @@ async fn independent_operations_of_a_reshard_run_concurrently() {
         .expect("done");
     check_stable(&process, 16).await;
     assert_eq!(probe.closing_max.load(Ordering::Relaxed), 8);
+}
+
+#[tokio::test]
+async fn a_child_that_cannot_be_created_does_not_hold_other_splits() {
+    let process = Disk::new().start();
+    process.create(2).await;
+    let scale = ScaleStream {
+        stream: name(),
+        target: 4,
+        reason: "test".into(),
+    };
+    process.change(scale).await;
+    let executor = process.executor_with(Arc::new(ConcurrencyProbe {
+        logs: process.shards.clone(),
+        closing: AtomicUsize::new(0),
+        closing_max: AtomicUsize::new(0),
+        broken: Some(shard_id(2)),
+    }));
+    // Close, activate and finish.
+    for _ in 0..3 {
+        assert!(executor.run(&name(), STREAM).await.is_err());
+    }
+    assert_eq!(process.stream().open_shard_count(), 3);
 }

@@ -16,8 +16,10 @@ use super::{Task, failpoints};
 use crate::CatalogError;
 use crate::resharding::{Executor, ReshardError};
 
-/// Logs of a stream that are created or deleted concurrently. Each one causes disk writes of its own.
-const CONCURRENT_LOGS_MAX: usize = 4;
+/// Logs of a stream that are created concurrently. Their writes share group commits.
+const CONCURRENT_CREATIONS_MAX: usize = 64;
+/// Logs of a stream that are deleted concurrently. Each one causes disk writes of its own.
+const CONCURRENT_DELETIONS_MAX: usize = 4;
 
 /// The stream of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -75,14 +77,19 @@ async fn activate(
     context: &TaskContext,
     shards: &[Arc<Shard>],
 ) -> Result<(), TaskError> {
-    let creations: Vec<_> = shards
-        .iter()
-        .map(|shard| executor.logs.create(context.target(shard)))
-        .collect();
-    stream::iter(creations)
-        .buffer_unordered(CONCURRENT_LOGS_MAX)
-        .try_collect::<()>()
-        .await?;
+    // In a cluster, a shard without pods fails at once. It comes first, because the next attempt repeats all calls.
+    let (unassigned, assigned): (Vec<_>, Vec<_>) =
+        shards.iter().partition(|it| it.replicas.is_empty());
+    for shards in [unassigned, assigned] {
+        let creations: Vec<_> = shards
+            .into_iter()
+            .map(|shard| executor.logs.create(context.target(shard)))
+            .collect();
+        stream::iter(creations)
+            .buffer_unordered(CONCURRENT_CREATIONS_MAX)
+            .try_collect::<()>()
+            .await?;
+    }
     pass(failpoints::BEFORE_ACTIVE)?;
     let change = StreamBecameActive {
         name: context.name.clone(),
@@ -105,7 +112,7 @@ async fn destroy(
         .map(|shard| executor.logs.destroy(context.target(shard)))
         .collect();
     stream::iter(removals)
-        .buffer_unordered(CONCURRENT_LOGS_MAX)
+        .buffer_unordered(CONCURRENT_DELETIONS_MAX)
         .try_collect::<()>()
         .await?;
     pass(failpoints::BEFORE_GONE)?;

@@ -1,0 +1,158 @@
+//! Makes planned writes, and applies the responses to the view.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures_util::stream::{self, StreamExt as _};
+
+use crate::Shared;
+use crate::client::{Planned, Versions, WriteError};
+use crate::objects::Event;
+use crate::writes::{Kind, Verb, Write};
+
+/// Writes of one stage that are in flight. etcd commits them with one fsync.
+const CONCURRENT_WRITES_MAX: usize = 16;
+
+/// The writes to one object, in order.
+type Chain = Vec<Write>;
+
+/// Groups `writes` into stages. The chains of a stage may run in any order: they are neighbours that write `Shard` objects, and
+/// either all or none of them close their shard. Pure.
+///
+/// The first creation runs alone. Of two processes that plan the same shards, one then stops before it has written any.
+pub(crate) fn stages(writes: Vec<Write>) -> Vec<Vec<Chain>> {
+    let mut chains = Vec::<Chain>::new();
+    for write in writes {
+        match chains.last_mut() {
+            Some(last) if (last[0].kind, &last[0].name) == (write.kind, &write.name) => {
+                last.push(write);
+            }
+            _ => chains.push(vec![write]),
+        }
+    }
+    let is_closing = |write: &Write| match &write.verb {
+        Verb::PatchStatus(body) => !body["status"]["closedAt"].is_null(),
+        _ => false,
+    };
+    let is_creation = |chain: &Chain| matches!(chain[0].verb, Verb::Create(_));
+    let first_creation = chains.iter().position(is_creation);
+    let (mut stages, mut previous) = (Vec::<Vec<Chain>>::new(), None);
+    for (index, chain) in chains.into_iter().enumerate() {
+        let is_alone = chain[0].kind != Kind::Shard || Some(index) == first_creation;
+        let class = (!is_alone).then(|| chain.iter().any(is_closing));
+        match stages.last_mut() {
+            Some(stage) if class.is_some() && class == previous => stage.push(chain),
+            _ => stages.push(vec![chain]),
+        }
+        previous = class;
+    }
+    stages
+}
+
+impl Shared {
+    /// Executes writes one after the other.
+    pub(crate) async fn execute(&self, mut planned: Planned) -> Result<(), WriteError> {
+        for write in planned.writes {
+            self.execute_stage(vec![vec![write]], &mut planned.versions)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Executes writes in their [`stages`].
+    pub(crate) async fn execute_in_stages(&self, mut planned: Planned) -> Result<(), WriteError> {
+        for stage in stages(planned.writes) {
+            self.execute_stage(stage, &mut planned.versions).await?;
+        }
+        Ok(())
+    }
+
+    /// A conflict ends only its chain. After a failure no further chain starts, because each may wait for a deadline. The
+    /// responses make one snapshot.
+    async fn execute_stage(
+        &self,
+        chains: Vec<Chain>,
+        versions: &mut Versions,
+    ) -> Result<(), WriteError> {
+        let has_failed = AtomicBool::new(false);
+        let mut running = Vec::new();
+        for chain in chains {
+            let key = (chain[0].kind as u8, chain[0].name.clone());
+            let own = versions.get(&key).map(|version| (key, version.clone()));
+            running.push(self.execute_chain(chain, HashMap::from_iter(own), &has_failed));
+        }
+        let mut running = stream::iter(running).buffer_unordered(CONCURRENT_WRITES_MAX);
+        let (mut events, mut result) = (Vec::new(), Ok(()));
+        while let Some((responses, written, outcome)) = running.next().await {
+            events.extend(responses);
+            versions.extend(written);
+            if result.is_ok() || matches!(outcome, Err(WriteError::Failed(_))) {
+                result = outcome;
+            }
+        }
+        self.apply(events);
+        result
+    }
+
+    async fn execute_chain(
+        &self,
+        chain: Chain,
+        mut versions: Versions,
+        has_failed: &AtomicBool,
+    ) -> (Vec<Event>, Versions, Result<(), WriteError>) {
+        let mut events = Vec::new();
+        if has_failed.load(Ordering::Relaxed) {
+            return (events, versions, Ok(()));
+        }
+        let owner = self.view().objects.streams.get(&chain[0].stream).cloned();
+        for write in &chain {
+            match self.api.write(write, owner.as_ref(), &mut versions).await {
+                Ok(event) => events.extend(event),
+                Err(error) => {
+                    let is_failure = matches!(error, WriteError::Failed(_));
+                    has_failed.fetch_or(is_failure, Ordering::Relaxed);
+                    return (events, versions, Err(error));
+                }
+            }
+        }
+        (events, versions, Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn shards_are_written_together_but_parents_close_after_their_children_are_written() {
+        let write = |kind, name: &str, verb| Write {
+            kind,
+            name: name.to_owned(),
+            stream: "s".to_owned(),
+            verb,
+        };
+        let create = |name| write(Kind::Shard, name, Verb::Create(json!({})));
+        let status = |kind, name, it| write(kind, name, Verb::PatchStatus(json!({ "status": it })));
+        let open = |name| status(Kind::Shard, name, json!({ "phase": "Open" }));
+        let close = |name| status(Kind::Shard, name, json!({ "closedAt": "now" }));
+        let writes = vec![
+            create("2"),
+            create("3"),
+            open("3"),
+            create("4"),
+            open("5"),
+            close("0"),
+            close("1"),
+            status(Kind::Reshard, "r", json!({})),
+            status(Kind::Stream, "s", json!({})),
+        ];
+        let names = |chain: &Chain| chain.iter().map(|it| it.name.as_str()).collect::<String>();
+        let stages = stages(writes);
+        let stages = stages
+            .iter()
+            .map(|it| it.iter().map(names).collect::<Vec<_>>().join(" "));
+        assert_eq!(stages.collect::<Vec<_>>(), ["2", "33 4 5", "0 1", "r", "s"]);
+    }
+}

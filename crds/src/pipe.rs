@@ -183,7 +183,7 @@ pub struct PipeBatch {
         skip_serializing_if = "Option::is_none",
         deserialize_with = "crate::quantity::optional_text"
     )]
-    #[schemars(schema_with = "crate::quantity::optional_whole_schema")]
+    #[schemars(schema_with = "crate::quantity::whole_schema")]
     #[x_kube(validation = Rule::new(
         "string(self).matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1')) >= 0 \
          && quantity(string(self)).compareTo(quantity('512Mi')) <= 0"

@@ -120,13 +120,6 @@ pub(crate) fn whole_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "x-kubernetes-int-or-string": true, "maxLength": 32 })
 }
 
-/// [`whole_schema`] for an optional field.
-pub(crate) fn optional_whole_schema(generator: &mut SchemaGenerator) -> Schema {
-    let mut schema = whole_schema(generator);
-    schema.insert("nullable".to_owned(), true.into());
-    schema
-}
-
 /// A limit per second: `1000`, `1Mi` or `Unlimited`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rate {

@@ -1115,6 +1115,11 @@ spec:
                     minimum: 0.0
                     type: integer
                 type: object
+              startedEmpty:
+                description: |-
+                  True if the stream has started empty beside claims that no pod had read, until no such claim is left. The condition
+                  `RecoveryNeeded` names them.
+                type: boolean
               streamARN:
                 description: The stream's ARN in the Kinesis API.
                 type: string

@@ -449,6 +449,11 @@ spec:
                 items:
                   description: The logs of one deleted or lost stream.
                   properties:
+                    checksums:
+                      additionalProperties:
+                        type: string
+                      description: A checksum of the shard UIDs, by pod. `anabranch.dev/delete-logs` deletes nothing if a pod has other logs by then.
+                      type: object
                     id:
                       description: The value for the annotation `anabranch.dev/delete-logs`.
                       type: string
@@ -479,6 +484,29 @@ spec:
                   type: object
                 type: array
                 x-kubernetes-list-type: atomic
+              overload:
+                description: The last time that the pool grew because pods were overloaded.
+                properties:
+                  keptUntil:
+                    description: About an hour after the pool last accepted half of `writeBytesPerSecond`.
+                    format: date-time
+                    maxLength: 64
+                    type: string
+                  pods:
+                    description: The pool has at least this many pods. At `keptUntil` the number is halved, or becomes 0.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  writeBytesPerSecond:
+                    description: What the pool accepted while it was overloaded.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                required:
+                - keptUntil
+                - pods
+                - writeBytesPerSecond
+                type: object
               pods:
                 default: 0
                 description: Desired number of pods.

@@ -105,7 +105,17 @@ def test_one_operator_looks_after_the_namespaces_that_name_it(
     right.until("the refusal is told", told)
     assert "`colour` is not a setting" in told() and "the running configuration stays in effect" in told()
     scale(right, 2)
+
+    def reconciled() -> str:
+        return right.condition("orders", "Reconciled")["message"]
+
+    right.until("the streams tell it too", lambda: "`colour` is not a setting" in reconciled())
+    # The next operator has no earlier settings to go on with.
+    watching_all.kubectl("delete", "pods", "--selector", "app.kubernetes.io/component=operator")
+    right.until("it says that nothing runs", lambda: "the operator cannot start" in reconciled(), 90)
+    assert "`colour` is not a setting" in reconciled()
     right.kubectl("patch", "configmap", "anabranch-installation", "--type=merge", "--patch", '{"data":{"colour":null}}')
+    right.until("it is reconciled again", lambda: right.condition("orders", "Reconciled")["status"] == "True")
 
     # Another setting takes effect in its namespace.
     right.upgrade("logFormat=text")

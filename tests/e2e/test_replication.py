@@ -251,6 +251,7 @@ def test_a_pod_gone_for_good_is_replaced_and_may_come_back(installation: Install
         before = [*three[:1], lost, *three[1:2]]
         installation.until("it is as it was", lambda: wanted_on(installation, "replaced") == [before, before], 120)
         installation.until("the other is gone", lambda: not is_there(installation, instead), 120)
+    assert "data-replaced-shards-4" not in installation.kubectl("get", "pvc", "--output", "name"), "one pod replaces one"
     load.check()
     installation.until("it is well again", lambda: installation.condition("replaced", "Degraded")["status"] == "False")
     print(f"the slowest put took {load.slowest_seconds:.2f} s")

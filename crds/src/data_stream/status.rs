@@ -36,6 +36,10 @@ pub struct DataStreamStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub stream_uid: Option<String>,
+    /// True if the stream has started empty beside claims that no pod had read, until no such claim is left. The condition
+    /// `RecoveryNeeded` names them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_empty: Option<bool>,
     /// The stream's ARN in the Kinesis API.
     #[serde(default, rename = "streamARN", skip_serializing_if = "Option::is_none")]
     pub stream_arn: Option<String>,

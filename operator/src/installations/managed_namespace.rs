@@ -13,6 +13,7 @@ use tracing::{info, warn};
 
 use super::settings::Settings;
 use super::{certificates, start_failure};
+use crate::failures::Failures;
 use crate::leader_election::{LEASE_NAME, LeaderElector};
 use crate::namespace::{Namespace, Process};
 
@@ -21,6 +22,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 pub(super) struct ManagedNamespace {
     pub(super) settings: Settings,
+    pub(super) failures: Arc<Failures>,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -35,14 +37,17 @@ impl ManagedNamespace {
         shutdown: CancellationToken,
     ) -> Self {
         let (task_settings, task_shutdown) = (settings.clone(), shutdown.clone());
+        let failures = Arc::<Failures>::default();
+        let task_failures = Arc::clone(&failures);
         let task = tokio::spawn(async move {
             if let Some(previous) = previous {
                 let _ = previous.await;
             }
-            manage(process, name, task_settings, task_shutdown).await;
+            manage(process, name, task_settings, task_failures, task_shutdown).await;
         });
         Self {
             settings,
+            failures,
             shutdown,
             task,
         }
@@ -59,6 +64,7 @@ async fn manage(
     process: Arc<Process>,
     name: String,
     settings: Settings,
+    failures: Arc<Failures>,
     shutdown: CancellationToken,
 ) {
     // All replicas of this operator use the same identity, so a new leader does not wait until the Lease expires. Only
@@ -74,7 +80,7 @@ async fn manage(
             return;
         }
         info!(namespace = name, "reconciling namespace");
-        match run_while_leader(&process, &name, &settings, &elector, &shutdown).await {
+        match run_while_leader(&process, &name, &settings, &failures, &elector, &shutdown).await {
             Ok(StopReason::LeaseLost) => warn!(
                 namespace = name,
                 "lost the lease: another operator holds it"
@@ -106,19 +112,19 @@ async fn run_while_leader(
     process: &Arc<Process>,
     name: &str,
     settings: &Settings,
+    failures: &Arc<Failures>,
     elector: &LeaderElector,
     shutdown: &CancellationToken,
 ) -> anyhow::Result<StopReason> {
     let shutdown = shutdown.child_token();
     let _cancel_on_return = shutdown.clone().drop_guard();
-    let failures = Arc::default();
-    let tls = certificates::from_secret(process, name, settings, &failures, &shutdown).await?;
+    let tls = certificates::from_secret(process, name, settings, failures, &shutdown).await?;
     let namespace = Namespace {
         process: Arc::clone(process),
         name: name.to_owned(),
         settings: settings.clone(),
         tls,
-        failures,
+        failures: Arc::clone(failures),
     };
     let mut controllers = std::pin::pin!(namespace.run(&shutdown));
     tokio::select! {

@@ -14,6 +14,7 @@ mod managed_namespace;
 mod observe;
 mod plan;
 mod reconcile;
+mod refusal;
 mod settings;
 pub(crate) mod start_failure;
 

@@ -13,6 +13,7 @@ use tracing::warn;
 use super::managed_namespace::ManagedNamespace;
 use super::observe::{Installation, watch_installations};
 use super::plan::{Plan, plan};
+use super::refusal::Refusal;
 use crate::events::{EventMessage, EventRecorder, Severity};
 use crate::namespace::Process;
 
@@ -45,8 +46,7 @@ struct ManagedNamespaces {
     managed: BTreeMap<String, ManagedNamespace>,
     /// Tasks of released namespaces that may still be running.
     stopping: BTreeMap<String, JoinHandle<()>>,
-    /// Reasons for refused installations, to report each one once.
-    refused: BTreeMap<String, String>,
+    refused: BTreeMap<String, Refusal>,
     events: EventRecorder,
     shutdown: CancellationToken,
 }
@@ -94,6 +94,8 @@ impl ManagedNamespaces {
             stop,
             refused,
         } = plan(own, installations, &running.collect());
+        self.refused
+            .retain(|name, known| refused.get(name) == Some(&known.reason));
         self.stopping.retain(|_, task| !task.is_finished());
         for name in stop {
             if let Some(namespace) = self.managed.remove(&name) {
@@ -107,12 +109,15 @@ impl ManagedNamespaces {
                 ManagedNamespace::start(process, name.clone(), settings, previous, shutdown);
             self.managed.insert(name, namespace);
         }
-        for (name, refusal) in &refused {
-            if self.refused.get(name) != Some(refusal) {
-                self.emit(name, refusal, &installations[name]);
+        for (name, reason) in refused {
+            if !self.refused.contains_key(&name) {
+                self.emit(&name, &reason, &installations[&name]);
+                let place = (self.process.client.clone(), name.clone());
+                let running = self.managed.get(&name).map(|it| Arc::clone(&it.failures));
+                let refusal = Refusal::report(place, reason, running, &self.shutdown);
+                self.refused.insert(name, refusal);
             }
         }
-        self.refused = refused;
     }
 
     /// Emits an event on the `ConfigMap` with the reason for the refusal.

@@ -1,9 +1,11 @@
 //! Annotates and deletes the claims of a pool. [`super::replacement`] decides which.
 
+use std::collections::{BTreeSet, HashMap};
+
 use anabranch_catalog_kube::with_causes;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
-use anabranch_domain::PodName;
+use anabranch_domain::{PodName, ShardUid};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Resource as _, ResourceExt as _};
@@ -22,21 +24,42 @@ use crate::events::{EventMessage, Severity};
 pub(super) const LISTING_STREAMS: &str = "listing the streams on a claim";
 
 impl PoolController {
-    /// Lists on each claim the streams that its volume has logs of. The list outlasts the pod and the pool.
-    pub(super) async fn list_streams(&self, observed: &ObservedPool, report: &DiskReport) {
-        let set = set_name(&observed.pool.name_any());
-        for claim in &observed.claims {
-            let disk = pod_of_claim(claim, &set).and_then(|pod| report.disks.get(&pod));
+    /// Lists on each claim the streams that its volume has logs of, or gets logs of by the `placements`. The list outlasts the
+    /// pod and the pool, so it must not lag behind the volume: the placements on a pod whose claim fails are removed.
+    pub(super) async fn list_streams(
+        &self,
+        observed: &ObservedPool,
+        report: Option<&DiskReport>,
+        placements: &mut Vec<(ShardUid, Vec<PodName>)>,
+    ) {
+        let pool = observed.pool.name_any();
+        let (set, shards) = (set_name(&pool), self.catalog.shards_in_pool(&pool));
+        let planned: HashMap<_, _> = placements.iter().cloned().collect();
+        let mut assigned = HashMap::<&PodName, BTreeSet<&str>>::new();
+        for it in &shards {
+            let planned = planned.get(&it.shard.uid).into_iter().flatten();
+            for pod in it.shard.replicas.iter().chain(planned) {
+                assigned.entry(pod).or_default().insert(&it.stream);
+            }
+        }
+        for claim in observed.claims.iter().filter(|it| has_volume(it)) {
+            let Some(pod) = pod_of_claim(claim, &set) else {
+                continue;
+            };
             // The answer for a claim that is not bound yet is that of an earlier volume.
             let is_bound =
                 claim.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Bound");
-            let patch = disk.and_then(|disk| streams_patch(claim, &disk.streams));
-            if let Some(patch) = patch.filter(|_| is_bound && has_volume(claim))
+            let disk = report
+                .and_then(|it| it.disks.get(&pod))
+                .filter(|_| is_bound);
+            let assigned = assigned.remove(&pod).unwrap_or_default();
+            if let Some(patch) = streams_patch(claim, disk.map(|it| &it.streams), &assigned)
                 && let Err(failure) = self.patch_claim(&claim.name_any(), patch).await
             {
                 warn!(claim = claim.name_any(), %failure, "streams not listed on claim, retrying");
-                let (pool, error) = (observed.pool.name_any(), with_causes(&failure));
-                self.failures.record_pool(&pool, LISTING_STREAMS, &error);
+                self.failures
+                    .record_pool(&pool, LISTING_STREAMS, &with_causes(&failure));
+                placements.retain(|(_, pods)| !pods.contains(&pod));
             }
         }
     }

@@ -60,25 +60,39 @@ pub fn listed_streams(claim: &PersistentVolumeClaim) -> Option<&str> {
     claim.annotations().get(labels::STREAMS).map(String::as_str)
 }
 
-/// Whether the volume had logs of `stream` when its pod last answered.
+/// Whether the volume had logs of `stream` when its pod last answered, or may have got some since.
 pub fn lists_stream(claim: &PersistentVolumeClaim, stream: &str) -> bool {
     listed_streams(claim)
         .is_some_and(|all| all == ANY_STREAM || all.split(',').any(|it| it == stream))
 }
 
-/// The merge patch that makes the claim list `streams`. `None` if it does.
+/// Whether the list is that of the claim from which this one was restored. The volume can be newer.
+pub fn has_list_from_backup(claim: &PersistentVolumeClaim) -> bool {
+    claim.annotations().contains_key(labels::STREAMS_READ_FROM) && !is_read(claim)
+}
+
+/// The merge patch that makes the claim list the streams that are `found` on its volume, and those that are `assigned` to its
+/// pod. `None` if it does. `found` is `None` if the pod has not answered: a list then only grows.
 pub(super) fn streams_patch(
     claim: &PersistentVolumeClaim,
-    streams: &BTreeSet<String>,
+    found: Option<&BTreeSet<String>>,
+    assigned: &BTreeSet<&str>,
 ) -> Option<Value> {
-    let names: Vec<_> = streams.iter().map(String::as_str).collect();
-    let mut text = names.join(",");
-    if text.len() > STREAMS_BYTES_MAX {
+    let mut names = assigned.clone();
+    match found {
+        Some(found) => names.extend(found.iter().map(String::as_str)),
+        None => names.extend(listed_streams(claim)?.split_terminator(',')),
+    }
+    let mut text = Vec::from_iter(names.iter().copied()).join(",");
+    if text.len() > STREAMS_BYTES_MAX || names.contains(ANY_STREAM) {
         ANY_STREAM.clone_into(&mut text);
     }
     let uid = &claim.metadata.uid;
-    (!is_read(claim) || listed_streams(claim) != Some(&text)).then(|| {
-        let annotations = json!({ labels::STREAMS: text, labels::STREAMS_READ_FROM: uid });
+    ((found.is_some() && !is_read(claim)) || listed_streams(claim) != Some(&text)).then(|| {
+        let mut annotations = json!({ labels::STREAMS: text });
+        if found.is_some() {
+            annotations[labels::STREAMS_READ_FROM] = json!(uid);
+        }
         json!({ "metadata": { "uid": uid, "annotations": annotations } })
     })
 }
@@ -107,12 +121,49 @@ pub(crate) mod fixture {
     pub(crate) fn with_streams(pod: &str, streams: &[impl ToString]) -> PersistentVolumeClaim {
         let mut claim = provisioned(pod);
         let streams = streams.iter().map(ToString::to_string).collect();
-        let patch = streams_patch(&claim, &streams).expect("a change");
+        let patch = streams_patch(&claim, Some(&streams), &BTreeSet::new()).expect("a change");
         let added = serde_json::from_value(patch["metadata"]["annotations"].clone());
         claim
             .annotations_mut()
             .append(&mut added.expect("annotations"));
-        assert_eq!(streams_patch(&claim, &streams), None);
+        assert_eq!(
+            streams_patch(&claim, Some(&streams), &BTreeSet::new()),
+            None
+        );
         claim
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::fixture::{provisioned, with_streams};
+    use super::*;
+
+    #[test]
+    fn a_claim_lists_a_stream_before_its_pod_has_a_log_of_it() {
+        let listed = |claim, found: Option<&[&str]>| {
+            let found = found.map(|it| it.iter().map(ToString::to_string).collect());
+            let patch = streams_patch(&claim, found.as_ref(), &["new"].into())?;
+            let annotations = &patch["metadata"]["annotations"];
+            assert_eq!(
+                annotations[labels::STREAMS_READ_FROM].is_null(),
+                found.is_none()
+            );
+            annotations[labels::STREAMS].as_str().map(str::to_owned)
+        };
+        let claim = |streams: &[&str]| with_streams("p-shards-0", streams);
+        assert_eq!(
+            listed(claim(&["a", "b"]), Some(&["a"])).as_deref(),
+            Some("a,new")
+        );
+        assert_eq!(listed(claim(&["a", "b"]), None).as_deref(), Some("a,b,new"));
+        assert_eq!(listed(claim(&[]), None).as_deref(), Some("new"));
+        assert_eq!(listed(claim(&["new"]), Some(&[])), None);
+        assert_eq!(listed(claim(&[ANY_STREAM]), None), None);
+        assert_eq!(
+            listed(provisioned("p-shards-0"), None),
+            None,
+            "nothing is known of its volume"
+        );
     }
 }

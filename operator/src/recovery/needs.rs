@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 
 use super::forced::is_forced;
 use super::observe::Volumes;
-use super::unread::{has_started_empty, never_read_text};
+use super::unread::never_read_text;
 use crate::failures::overrule;
 use crate::health::conditions::list;
 
@@ -51,6 +51,11 @@ pub(super) struct Findings {
 }
 
 impl Findings {
+    /// Whether `status.startedEmpty` is to be removed. Claims that appear later are no reason for the warning.
+    pub(super) fn ends_empty_start(&self, object: &DataStream) -> bool {
+        has_started_empty(object) && self.never_read.as_ref().is_some_and(Vec::is_empty)
+    }
+
     /// `conditions` are the next ones of `object`.
     pub(super) fn amend(&self, object: &DataStream, conditions: &mut Vec<Condition>, now: Time) {
         let (Some(never_read), Some(_)) = (&self.never_read, self.at) else {
@@ -58,8 +63,7 @@ impl Findings {
         };
         let (name, generation) = (object.name_any(), object.metadata.generation);
         let before = find(conditions, KIND).cloned();
-        let unread = before.as_ref().filter(|it| has_started_empty(it));
-        let unread = unread.and_then(|_| never_read_text(never_read));
+        let unread = never_read_text(never_read).filter(|_| has_started_empty(object));
         let may_last = before.is_some_and(|it| {
             it.status == ConditionStatus::True
                 && (it.reason != Reason::DiskLost || holds(conditions, ConditionType::DataLost))
@@ -85,6 +89,10 @@ impl Findings {
             overrule(conditions, stored, update, generation, now);
         }
     }
+}
+
+fn has_started_empty(object: &DataStream) -> bool {
+    object.status.as_ref().and_then(|it| it.started_empty) == Some(true)
 }
 
 pub(super) fn unknown_need(text: String) -> ConditionUpdate {
@@ -171,6 +179,9 @@ mod tests {
         let ready = ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, "");
         record(&mut conditions, ready, None, now);
         findings.amend(object, &mut conditions, now);
+        if findings.ends_empty_start(object) {
+            object.status.get_or_insert_default().started_empty = None;
+        }
         let need = find(&conditions, KIND).cloned();
         object.status.get_or_insert_default().conditions = conditions;
         need
@@ -215,6 +226,7 @@ mod tests {
             None
         );
         let mut object = stream_with(text.map(unknown_need));
+        object.status.get_or_insert_default().started_empty = Some(true);
         let mut status = |findings| amend(&mut object, &findings, at(2)).map(|it| it.status);
         let lost = Need::new(Reason::DiskLost, "a command".to_owned());
         assert_eq!(status(Findings::default()), Some(ConditionStatus::Unknown));

@@ -35,11 +35,13 @@ pub(super) fn orphans<'a>(
     all
 }
 
-/// Keeps the `previous` entries of pods that do not answer. Pure.
+/// Keeps the `previous` entries of pods that do not answer. A full list prefers the names of existing `streams`, whose conditions
+/// ask for a deletion. Pure.
 pub(super) fn listing(
     orphans: &[(&StreamName, Incarnation<'_>)],
     previous: &[OrphanedLogs],
     silent: &BTreeSet<PodName>,
+    streams: &BTreeSet<String>,
 ) -> Vec<OrphanedLogs> {
     let is_silent = |pod: &String| silent.iter().any(|it| it.as_str() == pod);
     let kept = previous.iter().filter(|it| it.pods.iter().any(is_silent));
@@ -49,29 +51,48 @@ pub(super) fn listing(
         let shards: BTreeSet<_> = found.logs.iter().map(|log| log.uid).collect();
         let pods: BTreeSet<_> = found.logs.iter().map(|log| &log.holder.pod).collect();
         if all.iter().all(|it| it.id != id) {
-            let last_write = found.last_write();
             all.push(OrphanedLogs {
                 id,
                 stream_name: name.to_string(),
                 shards: u32::try_from(shards.len()).unwrap_or(u32::MAX),
                 pods: pods.into_iter().map(ToString::to_string).collect(),
-                last_write: last_write.and_then(|it| Time::from_millis(it.as_millis()).ok()),
+                checksums: checksums(found),
+                last_write: last_write(found),
             });
         }
     }
     all.sort_by(|one, other| (&one.stream_name, &one.id).cmp(&(&other.stream_name, &other.id)));
-    all.truncate(LISTED_MAX);
+    if all.len() > LISTED_MAX {
+        all.sort_by_key(|it| !streams.contains(&it.stream_name));
+        all.truncate(LISTED_MAX);
+    }
     all
 }
 
-/// Whether the status shows all shards of `found`. The annotation can be older than they are: it waits for silent pods, and
+/// By pod, so that they can be compared while some pods do not answer. Shard UIDs are random.
+fn checksums(found: &Incarnation<'_>) -> BTreeMap<String, String> {
+    let mut sums = BTreeMap::<String, u128>::new();
+    for log in &found.logs {
+        let sum = sums.entry(log.holder.pod.to_string()).or_default();
+        *sum = sum.wrapping_add(log.uid.to_bits());
+    }
+    sums.into_iter()
+        .map(|(pod, sum)| (pod, format!("{sum:032x}")))
+        .collect()
+}
+
+fn last_write(found: &Incarnation<'_>) -> Option<Time> {
+    Time::from_millis(found.last_write()?.as_millis()).ok()
+}
+
+/// Whether the status shows all logs and writes of `found`. The annotation can be older than they are: it waits for silent pods, and
 /// backups have it. The stream can have lost its `DataStream` meanwhile, so that all its logs are orphaned now. Pure.
 pub(super) fn is_shown(found: &Incarnation<'_>, listed: &[OrphanedLogs]) -> bool {
-    let shards: HashSet<_> = found.logs.iter().map(|log| log.uid).collect();
-    match listed.iter().find(|it| it.id == found.uid.to_string()) {
-        Some(entry) => shards.len() <= entry.shards as usize,
-        None => listed.len() >= LISTED_MAX,
-    }
+    let entry = listed.iter().find(|it| it.id == found.uid.to_string());
+    entry.is_some_and(|entry| {
+        let is_listed = |(pod, sum)| entry.checksums.get(&pod) == Some(&sum);
+        last_write(found) <= entry.last_write && checksums(found).into_iter().all(is_listed)
+    })
 }
 
 impl RecoveryController {
@@ -89,7 +110,10 @@ impl RecoveryController {
         if previous.is_none() && !silent.is_empty() {
             return Ok(());
         }
-        let current = listing(orphans, previous.map_or(&[][..], Vec::as_slice), silent);
+        let streams = self.catalog.data_streams().into_iter();
+        let streams = streams.filter_map(|it| it.spec.stream_name.or(it.metadata.name));
+        let listed = previous.map_or(&[][..], Vec::as_slice);
+        let current = listing(orphans, listed, silent, &streams.collect());
         if previous != Some(&current) {
             let patch = Patch::Merge(json!({ "status": { "orphanedLogs": current } }));
             let (pools, params) = (self.api::<ShardPool>(), PatchParams::default());
@@ -114,7 +138,7 @@ impl RecoveryController {
         let named = orphans.iter().find(|(_, it)| it.uid.to_string() == id);
         if named.is_some_and(|(_, found)| !is_shown(found, listed)) {
             let text = format!(
-                "nothing deleted: {id} has logs that status.orphanedLogs did not show. Read it again, and repeat the command"
+                "nothing deleted: the logs of {id} are not those that status.orphanedLogs showed. Read it again, and repeat the command"
             );
             self.report(pool, "LogsNotFound", text);
             return Ok(self.remove_annotation(pool, labels::DELETE_LOGS).await?);

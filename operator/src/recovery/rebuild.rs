@@ -15,6 +15,7 @@ use anabranch_domain::{PodName, StreamName, StreamUid, Timestamp};
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::Disk;
 use kube::ResourceExt as _;
+use serde_json::json;
 use tokio::sync::OnceCell;
 
 use super::forced::{force_command, is_forced};
@@ -119,7 +120,8 @@ impl RecoveryController {
         let (update, generation) = (unknown_need(text.clone()), object.metadata.generation);
         let now = Time::from_millis(SystemClock.now().as_millis())?;
         record(&mut conditions, update, generation, now);
-        let is_written = self.catalog.write_conditions(object, &conditions).await?;
+        let status = json!({ "conditions": conditions, "startedEmpty": true });
+        let is_written = self.catalog.try_write_status(object, status).await?;
         if is_written {
             self.report(object, "VolumesNotRead", text);
         }

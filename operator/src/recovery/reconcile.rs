@@ -175,6 +175,11 @@ impl RecoveryController {
         self.findings().amend(object, conditions, now);
     }
 
+    /// Whether `status.startedEmpty` of `object` is outdated.
+    pub fn ends_empty_start(&self, object: &DataStream) -> bool {
+        self.findings().ends_empty_start(object)
+    }
+
     fn running(&self, object: DataStream) -> Option<Running> {
         let status = object.status.as_ref()?;
         let uid = status.stream_uid.as_ref()?.parse().ok()?;

@@ -146,13 +146,17 @@ async fn a_stream_has_its_condition_before_it_starts_beside_an_unread_claim() {
     let start = controller.prepare(&orders(), "shared").await.expect("read");
     assert_eq!(start, Start::Ready(None));
     let server = server.lock().expect("not poisoned");
-    let condition = &server.requests.last().expect("a request").1["status"]["conditions"][0];
+    let status = &server.requests.last().expect("a request").1["status"];
+    assert_eq!(status["startedEmpty"], true);
+    let condition = &status["conditions"][0];
     assert_eq!(
         [&condition["type"], &condition["status"]],
         ["RecoveryNeeded", "Unknown"]
     );
     let message = condition["message"].as_str().expect("a message");
-    assert!(message.ends_with("kubectl annotate pvc data-green-shards-0 anabranch.dev/streams="));
+    assert!(message.ends_with(
+        "pvc data-green-shards-0 anabranch.dev/streams= anabranch.dev/streams-read-from-"
+    ));
 }
 
 #[tokio::test]

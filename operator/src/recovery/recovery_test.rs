@@ -20,7 +20,7 @@ use anabranch_shard_api::{
 use futures_util::future::BoxFuture;
 use proptest::prelude::*;
 
-use super::incarnations::incarnations;
+use super::incarnations::{Incarnation, incarnations};
 use super::lineage::outdated_children;
 use super::lineage::{Gap, Lineage, Sources, rebuild};
 use super::majority::{Step, TRIGGER, describe, lost_majorities, next_step};
@@ -515,13 +515,21 @@ async fn children_get_their_first_pods_only_while_the_log_of_their_parent_is_ope
     history.begin();
     let shards = history.stream().shards.values();
     let all: Vec<_> = shards.map(|it| (it.uid, vec![replica(7).pod])).collect();
-    for (phase, count) in [
-        (Some(ShardPhase::Open), 3),
-        (Some(ShardPhase::Closed), 1),
-        (None, 1),
+    for (phase, count, problem) in [
+        (Some(ShardPhase::Open), 3, None),
+        (Some(ShardPhase::Closed), 1, Some("is closed")),
+        (None, 1, Some("does not answer")),
     ] {
-        let placed = without_used_children(&InPhase(phase), &history.snapshot, &all).await;
+        let (placed, held) = without_used_children(&InPhase(phase), &history.snapshot, &all).await;
         assert_eq!(placed, all[..count]);
+        assert_eq!(held.len(), usize::from(problem.is_some()));
+        for (held, problem) in held.iter().zip(problem) {
+            let start = format!("their parent {} {problem}", id(0));
+            assert!(
+                held.stream == name() && held.reason.starts_with(&start),
+                "{held:?}"
+            );
+        }
     }
 }
 
@@ -533,7 +541,7 @@ fn a_command_deletes_no_more_logs_than_its_author_could_see() {
     let volumes = volumes(&logs, &[0, 1, 2], &[]);
     let in_use = logs.iter().filter(|it| it.is_child).map(|it| it.uid);
     let leftover = orphans(&volumes, &in_use.collect(), &no_origins);
-    let shown = listing(&leftover, &[], &BTreeSet::new());
+    let shown = listing(&leftover, &[], &BTreeSet::new(), &BTreeSet::new());
     assert!(is_shown(&leftover[0].1, &shown));
     let all = orphans(&volumes, &HashSet::new(), &no_origins);
     assert!(!is_shown(&all[0].1, &shown), "the DataStream is lost since");
@@ -541,6 +549,43 @@ fn a_command_deletes_no_more_logs_than_its_author_could_see() {
         !is_shown(&all[0].1, &[]),
         "the pool is restored with the annotation"
     );
+    let changed = |change: fn(&mut StoredLog)| {
+        let mut logs: Vec<_> = leftover[0].1.logs.iter().copied().cloned().collect();
+        logs.iter_mut().for_each(change);
+        let (uid, logs) = (leftover[0].1.uid, logs.iter().collect());
+        is_shown(&Incarnation { uid, logs }, &shown)
+    };
+    assert!(changed(|_| {}));
+    assert!(
+        !changed(|log| log.uid = ShardUid::from_bits(77)),
+        "as many shards, but others"
+    );
+    let write = |log: &mut StoredLog| {
+        log.summary.next_ordinal += 1;
+        log.summary.last_arrival = Timestamp::from_secs(4_000_000_000);
+    };
+    assert!(!changed(write), "a stream has used them since");
+    let mut one_answers = leftover[0].1.clone();
+    one_answers.logs.truncate(1);
+    assert!(is_shown(&one_answers, &shown));
+}
+
+#[test]
+fn a_full_list_has_the_logs_that_a_stream_waits_for_and_allows_no_others_to_be_deleted() {
+    let (logs, name, wanted) = (
+        History::new(1, 1).logs(true),
+        name(),
+        "zulu".parse().expect("a name"),
+    );
+    let found = |number| Incarnation {
+        uid: StreamUid::from_bits(number),
+        logs: logs.iter().collect(),
+    };
+    let mut all: Vec<_> = (0..100).map(|number| (&name, found(number))).collect();
+    all.push((&wanted, found(100)));
+    let listed = listing(&all, &[], &BTreeSet::new(), &["zulu".to_owned()].into());
+    let hidden = all.iter().filter(|(_, it)| !is_shown(it, &listed));
+    assert_eq!(hidden.map(|it| it.0).collect::<Vec<_>>(), [&name]);
 }
 
 #[test]
@@ -666,14 +711,17 @@ fn a_replica_that_missed_the_deletion_is_listed_but_not_recovered() {
     let volumes = Volumes::new(by_pod);
     assert_eq!(volumes.logs_of(&name()).count(), 0);
     let found = orphans(&volumes, &HashSet::new(), &BTreeMap::new());
-    let listed = listing(&found, &[], &BTreeSet::new());
+    let listed = listing(&found, &[], &BTreeSet::new(), &BTreeSet::new());
     assert_eq!(
         (listed[0].shards, &listed[0].pods[..]),
         (1, &["p-2".to_owned()][..])
     );
     let silent: BTreeSet<PodName> = [replica(2).pod].into();
-    assert_eq!(listing(&[], &listed, &silent), listed);
-    assert_eq!(listing(&[], &listed, &BTreeSet::new()), []);
+    assert_eq!(listing(&[], &listed, &silent, &BTreeSet::new()), listed);
+    assert_eq!(
+        listing(&[], &listed, &BTreeSet::new(), &BTreeSet::new()),
+        []
+    );
     assert_eq!(
         orphans(&volumes, &[logs[0].uid].into(), &BTreeMap::new()),
         []

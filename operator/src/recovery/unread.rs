@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anabranch_crds::condition::Condition;
 use anabranch_crds::quantity::bytes;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
@@ -11,11 +10,10 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 
 use crate::pools::{
-    has_volume, is_unread_restore, listed_streams, lists_stream, pod_of_claim, shard_pod_of,
+    has_list_from_backup, has_volume, is_unread_restore, listed_streams, lists_stream,
+    pod_of_claim, shard_pod_of,
 };
 
-/// Begins the text of [`never_read_text`].
-const NEVER_READ: &str = "the stream has started empty";
 const NAMED_MAX: usize = 10;
 
 /// The storage of a namespace.
@@ -86,14 +84,14 @@ impl Inventory {
         unread
     }
 
-    /// Claims of which nothing is known, and whose pool does not exist or has not read them yet. Each deleted stream of an
+    /// Claims without a list of their own, and whose pool does not exist or has not read them yet. Each deleted stream of an
     /// earlier release has left some, so they do not keep a stream from starting.
     pub(super) fn never_read(&self, has_answered: impl Fn(&PodName) -> bool) -> Vec<String> {
         let is_unread = |claim: &&PersistentVolumeClaim| {
             let pod = shard_pod_of(claim).filter(|pod| !has_answered(pod));
             let is_left = |pool| is_new(pool) && is_reused(claim, pool);
             has_volume(claim)
-                && listed_streams(claim).is_none()
+                && (listed_streams(claim).is_none() || has_list_from_backup(claim))
                 && pod.is_some_and(|pod| self.pool_of(&pod).is_none_or(is_left))
         };
         let claims = self.claims.iter().filter(is_unread);
@@ -156,17 +154,13 @@ pub(super) fn never_read_text(claims: &[String]) -> Option<String> {
     let named = claims[..claims.len().min(NAMED_MAX)].join(" ");
     (!claims.is_empty()).then(|| {
         format!(
-            "{NEVER_READ}, and {} claims that may have its records were never read. To read them, create their ShardPool. If they \
-             have no records that you need, delete them, or say so: kubectl annotate pvc {named} {}=",
+            "the stream has started empty, and {} claims that may have its records were never read. To read them, create their ShardPool. If they \
+             have no records that you need, delete them, or say so: kubectl annotate --overwrite pvc {named} {}= {}-",
             claims.len(),
-            labels::STREAMS
+            labels::STREAMS,
+            labels::STREAMS_READ_FROM
         )
     })
-}
-
-/// Only the condition remembers how the stream has started.
-pub(super) fn has_started_empty(condition: &Condition) -> bool {
-    condition.message.starts_with(NEVER_READ)
 }
 
 /// The text for a stream that has started before one of the `restored` claims with its records came back.
@@ -299,6 +293,13 @@ mod tests {
         };
         let unknown = never_read(provisioned("green-shards-1"));
         assert_eq!(unknown, ["data-green-shards-1"]);
+        let mut restored = with_streams("green-shards-1", &["older"]);
+        restored.metadata.uid = Some("another".to_owned());
+        assert_eq!(
+            never_read(restored),
+            unknown,
+            "its list may be older than its volume"
+        );
         let mut dismissed = made_by_hand("green-shards-1");
         let annotations = dismissed.annotations_mut();
         annotations.insert(labels::STREAMS.to_owned(), String::new());

@@ -5,13 +5,21 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
+use anabranch_catalog_kube::with_causes;
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{PodName, ShardPhase, ShardUid};
+use anabranch_domain::{PodName, ShardPhase, ShardUid, StreamName};
 use anabranch_shard_api::{ShardLogs, ShardTarget};
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Children that get no pods for now.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Held {
+    pub stream: StreamName,
+    pub reason: String,
+}
 
 /// The `placements`, without the first ones of children whose parent may have a closed log. A log is closed only after the
 /// children have their pods. The recovery then finds these pods.
@@ -19,7 +27,7 @@ pub async fn without_used_children(
     logs: &dyn ShardLogs,
     catalog: &Snapshot,
     placements: &[(ShardUid, Vec<PodName>)],
-) -> Vec<(ShardUid, Vec<PodName>)> {
+) -> (Vec<(ShardUid, Vec<PodName>)>, Vec<Held>) {
     let placed: HashSet<_> = placements.iter().map(|(uid, _)| *uid).collect();
     let mut parents = BTreeMap::new();
     for stream in catalog.streams.values().filter(|_| !placed.is_empty()) {
@@ -34,15 +42,23 @@ pub async fn without_used_children(
     let mut checks = Vec::new();
     for (parent, children) in parents.into_values() {
         checks.push(async move {
-            match timeout(ANSWER_TIMEOUT, logs.facts(parent)).await {
+            let problem = match timeout(ANSWER_TIMEOUT, logs.facts(parent)).await {
                 Ok(Ok(facts)) if facts.is_none_or(|it| it.phase != ShardPhase::Closed) => {
-                    Vec::new()
+                    return None;
                 }
-                _ => children,
-            }
+                Ok(Ok(_)) => "is closed already, so their logs may be on other pods".to_owned(),
+                Ok(Err(failure)) => format!("does not answer: {}", with_causes(&failure)),
+                Err(_) => format!("does not answer within {ANSWER_TIMEOUT:?}"),
+            };
+            let held = Held {
+                stream: parent.stream.clone(),
+                reason: format!("their parent {} {problem}", parent.shard.id),
+            };
+            Some((children, held))
         });
     }
-    let held: HashSet<_> = join_all(checks).await.into_iter().flatten().collect();
-    let allowed = placements.iter().filter(|(uid, _)| !held.contains(uid));
-    allowed.cloned().collect()
+    let (children, held): (Vec<_>, Vec<_>) = join_all(checks).await.into_iter().flatten().unzip();
+    let children: HashSet<_> = children.into_iter().flatten().collect();
+    let allowed = placements.iter().filter(|(uid, _)| !children.contains(uid));
+    (allowed.cloned().collect(), held)
 }

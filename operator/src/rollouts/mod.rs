@@ -5,7 +5,8 @@
 //! success whenever the pods above it are updated.
 //!
 //! **Invariants.** A pod that may be serving is deleted only if each of its replicated shards keeps a caught-up
-//! majority. A template with which no pod has become ready gets one pod, and no more.
+//! majority. A template with which no pod has become ready gets one pod. If that pod answers, it also gets those that
+//! cannot start.
 
 mod apply;
 mod observe;

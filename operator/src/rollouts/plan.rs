@@ -99,9 +99,13 @@ pub(crate) fn next_step(
     let mut due: Vec<_> = pods.iter().filter(|pod| pod.is_due()).collect();
     due.sort_by_key(|pod| (pod.is_healthy(), Reverse(pod.name.ordinal())));
     // A pod that is down for a moment must not get a template that may be bad: it would not come back.
-    if let Some(broken) = due.iter().find(|pod| pod.is_broken())
-        && (is_template_proven || awaited.is_none())
-    {
+    // One that cannot start gets a template that runs: a pod with that template may need it to become ready.
+    let does_template_run = pods.iter().any(|it| !it.is_outdated && it.is_reachable);
+    let may_restart = |pod: &RolloutPod| {
+        let is_stuck = matches!(pod.state, PodState::Stuck(_));
+        is_template_proven || awaited.is_none() || (is_stuck && does_template_run)
+    };
+    if let Some(broken) = due.iter().find(|pod| pod.is_broken() && may_restart(pod)) {
         return Step::Restart(broken.name.clone());
     }
     if let Some(awaited) = awaited {

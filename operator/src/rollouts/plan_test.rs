@@ -108,6 +108,15 @@ fn a_bad_template_gets_one_pod() {
 }
 
 #[test]
+fn an_emptied_pod_that_waits_for_its_crashing_peers_does_not_hold_the_rollout() {
+    let emptied = "unready answering";
+    assert_eq!(restarted(&["old stuck", "old stuck", emptied]), Some(1));
+    assert_eq!(restarted(&["old stuck", emptied, emptied]), Some(0));
+    assert_eq!(restarted(&["old unready", "old", emptied]), None);
+    assert_eq!(restarted(&["old stuck", "old stuck", "stuck"]), None);
+}
+
+#[test]
 fn a_revert_replaces_the_pod_even_if_another_is_down() {
     assert_eq!(restarted(&["new", "new", "old stuck"]), Some(2));
     assert_eq!(restarted(&["unready", "new", "old stuck needed"]), Some(2));

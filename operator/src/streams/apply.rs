@@ -283,6 +283,9 @@ async fn patch_status(
     streams.recovery.amend(object, &mut conditions, now);
     let previous = object.status.clone().unwrap_or_default();
     let mut status = json!({});
+    if streams.recovery.ends_empty_start(object) {
+        status["startedEmpty"] = Value::Null;
+    }
     if let Some((phase, shards)) = stream.and_then(|it| missed_summary(it, &previous)) {
         (status["phase"], status["shards"]) = (json!(phase), json!(shards));
     }

@@ -83,11 +83,11 @@ fn pods_with_room(pool: &Pool, places: u32) -> u32 {
 }
 
 /// The fewest of the current pods that can take all bytes and replicas without getting full. To start a drain, a fifth
-/// of that must be left: copies count twice for a while, and must not end the drain.
-fn pods_for_data(pool: &Pool, sizing: Sizing) -> u32 {
+/// of that must be left: copies count twice for a while, and must not end the drain. `None` while a volume is unknown.
+fn pods_for_data(pool: &Pool, sizing: Sizing) -> Option<u32> {
     let current = || pool.candidates.iter().take(sizing.current_pods as usize);
     if current().any(|it| it.health == PodHealth::Unreachable && it.may_have_logs) {
-        return sizing.current_pods;
+        return None;
     }
     let fits = |used: u64, size: u64| {
         let headroom = if sizing.is_draining { 0 } else { used / 4 };
@@ -107,7 +107,7 @@ fn pods_for_data(pool: &Pool, sizing: Sizing) -> u32 {
                 u64::from(pods) * u64::from(REPLICAS_PER_POD_MAX),
             )
     });
-    enough.unwrap_or(sizing.current_pods)
+    Some(enough.unwrap_or(sizing.current_pods))
 }
 
 /// Returns the number of pods that can have replicas, and the number of pods that must exist for now.
@@ -135,9 +135,8 @@ pub fn required_pods(
     let not_closed = replicas_of(shards.iter().filter(|it| !it.is_closed())).max(places);
     let with_headroom = not_closed.saturating_mul(5).div_ceil(4).div_ceil(per_pod);
     let with_room = pods_with_room(&pool, places);
-    let to_keep = with_headroom
-        .max(with_room)
-        .max(pods_for_data(&pool, sizing));
+    let for_data = pods_for_data(&pool, sizing);
+    let to_keep = with_headroom.max(with_room).max(for_data.unwrap_or(0));
     let has_new_shards = shards.iter().any(|it| it.replicas.is_empty());
     let needed = (places.div_ceil(per_pod))
         .max(replicas_of(shards.iter()).div_ceil(REPLICAS_PER_POD_MAX))
@@ -145,15 +144,17 @@ pub fn required_pods(
         .max(if has_new_shards { with_room } else { 0 })
         .max(to_keep.min(current_pods));
     let needed = needed.clamp(limits.pods_min, limits.pods_max.max(limits.pods_min));
-    let count = |is: fn(PodHealth) -> bool| {
-        let first = candidates.iter().take(needed as usize);
+    let count = |pods: u32, is: fn(PodHealth) -> bool| {
+        let first = candidates.iter().take(pods as usize);
         let count = first.filter(|candidate| is(candidate.health)).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     };
-    let with_replacements = needed.saturating_add(count(|it| it == PodHealth::Lost));
+    let with_replacements = needed.saturating_add(count(needed, |it| it == PodHealth::Lost));
     let with_replacements = with_replacements.min(limits.pods_max.max(needed));
     // The pool does not shrink while a pod is unreachable.
-    let current = needed.saturating_add(count(|it| it != PodHealth::Up));
+    // The current pods are no base for replacements: they include those that have started.
+    let kept = for_data.map_or(needed.max(current_pods.min(limits.pods_max)), |_| needed);
+    let current = kept.saturating_add(count(kept, |it| it != PodHealth::Up));
     let target_pods = with_replacements.max(current.min(current_pods));
     let assigned = shards
         .iter()
@@ -300,6 +301,15 @@ mod tests {
         assert_eq!(
             required_pods(&three, &current, LIMITS, Sizing::of(4)),
             (4, 4)
+        );
+        let mut starting = candidates(8);
+        starting[1].health = PodHealth::Lost;
+        starting[3].health = PodHealth::Unreachable;
+        starting[3].may_have_logs = true;
+        assert_eq!(
+            required_pods(&three, &starting, LIMITS, Sizing::of(4)),
+            (4, 4),
+            "the replacement has its volume, and does not answer yet"
         );
         let fixed = PoolLimits {
             pods_min: 3,

@@ -1,4 +1,4 @@
-//! The file `admin-key` of a data directory. Whoever can read it may change the pipes of the server (ADR 24).
+//! The file `admin-key` of a data directory. It authorizes changes to the pipes of the server (ADR 24).
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

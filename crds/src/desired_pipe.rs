@@ -22,12 +22,16 @@ const FUNCTION_BYTES_MAX: usize = 6 << 20;
 pub struct DesiredPipe {
     /// Name of the object.
     pub name: String,
-    /// `SCOPE/ID`, from the catalog. `None` for the pipe of a file. See [`Self::replaces`].
+    /// `SCOPE/ID` from the catalog, or `ID` if the scope is not known. `None` for the pipe of a file. See [`Self::replaces`].
     pub uid: Option<String>,
     /// Name of the stream in the Kinesis API.
     pub stream: String,
     /// `TrimHorizon`, `Latest`, an RFC 3339 time or a sequence number.
     pub from: String,
+    /// When the object was created, in milliseconds since 1970, if its catalog knows that.
+    pub created_at: Option<i64>,
+    /// The same for the moment at which `from` became `Latest`.
+    pub latest_at: Option<i64>,
     /// Whether the pipe is stopped.
     pub is_paused: bool,
     /// `None`: the default of the target.
@@ -120,6 +124,8 @@ impl DesiredPipe {
             uid: None,
             stream: spec.stream.clone(),
             from: spec.from.clone(),
+            created_at: None,
+            latest_at: None,
             is_paused: spec.paused,
             decode: spec.decode,
             filter: spec.filter.clone(),
@@ -144,7 +150,17 @@ impl DesiredPipe {
     /// Whether the pipe that had `stored_uid` was deleted, so that this one must not continue at its position.
     pub fn replaces(&self, stored_uid: Option<&str>) -> bool {
         let uids = self.uid.as_deref().zip(stored_uid);
-        uids.is_some_and(|(own, stored)| own != stored && uid_scope(own) == uid_scope(stored))
+        uids.is_some_and(|(own, stored)| {
+            own != stored && own.contains('/') && uid_scope(own) == uid_scope(stored)
+        })
+    }
+
+    /// Whether the object is another one than that with `stored_uid`, and only the unknown scope could tell if it was restored.
+    pub fn may_replace(&self, stored_uid: Option<&str>) -> bool {
+        let uids = self.uid.as_deref().zip(stored_uid);
+        uids.is_some_and(|(own, stored)| {
+            !own.contains('/') && stored.rsplit('/').next() != Some(own)
+        })
     }
 
     /// The function that the pipe calls: its target, or its transformation.
@@ -571,6 +587,11 @@ mod tests {
         let stored = [None, Some("a/1"), Some("a/2"), Some("b/1")];
         let replaced = stored.map(|uid| pipe.replaces(uid));
         assert_eq!(replaced, [false, true, false, false]);
+        pipe.uid = Some("2".to_owned());
+        let stored = [None, Some("a/1"), Some("a/2"), Some("1"), Some("2")];
+        assert!(!stored.iter().any(|uid| pipe.replaces(*uid)));
+        let doubtful = stored.map(|uid| pipe.may_replace(uid));
+        assert_eq!(doubtful, [false, true, false, true, false]);
     }
 
     #[test]

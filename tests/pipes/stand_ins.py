@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import gzip
 import hashlib
+import http.client
 import json
 import ssl
 import subprocess
@@ -110,9 +112,10 @@ class Handler(BaseHTTPRequestHandler):
         for name, value in {"content-length": len(as_bytes(body)), **headers}.items():
             self.send_header(name, str(value))
         self.end_headers()
-        self.wfile.write(as_bytes(body))
+        if self.command != "HEAD":
+            self.wfile.write(as_bytes(body))
 
-    do_GET = do_PUT = do_POST = respond  # noqa: N815
+    do_GET = do_HEAD = do_PUT = do_POST = respond  # noqa: N815
 
     def log_message(self, *_) -> None:
         pass
@@ -123,6 +126,15 @@ def accept(request: Request) -> Answer:
     if request.path.endswith("_bulk"):
         return 200, {}, {"errors": False, "items": [{"create": {"status": 201}} for _ in request.body.splitlines()[::2]]}
     return 200, {"etag": '"1"'}, ""
+
+
+def forward(request: Request, port: int) -> Answer:
+    """Lets the S3 store at a port on loopback answer. The signature stays valid."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+        connection.request(request.method, request.path, request.body, dict(request.headers))
+        response = connection.getresponse()
+        headers = {name: response.headers[name] for name in ("etag", "last-modified") if name in response.headers}
+        return response.status, headers, response.read()
 
 
 class Authority:

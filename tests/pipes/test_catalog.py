@@ -12,7 +12,7 @@ import subprocess
 import urllib.error
 from pathlib import Path
 from pipes.stand_ins import StandIn, manifests, put
-from pipes.test_formats import call, listed
+from pipes.test_formats import LEASE, call, listed, store
 from pipes.test_functions import HANDLER
 
 import pytest
@@ -201,3 +201,38 @@ def test_wrong_manifests_are_rejected(server):
         rejected = pipe(server, "apply", "-f", "-", text=manifests(pipes))
         assert rejected.returncode == 1 and error in rejected.stderr, rejected.stderr
     assert "no pipe good" in pipe(server, "get", "good").stderr
+
+
+def copy(stream: str, to: str, **spec) -> str:
+    return manifests({stream: {"to": {"stream": {"name": to}}, **spec}})
+
+
+def copied(kinesis, stream: str, count: int) -> list[bytes]:
+    return [it["Data"] for it in k.read_all(kinesis, stream, "shardId-000000000000", at_least=count)]
+
+
+def test_latest_is_the_moment_of_the_apply():
+    with Server() as server:
+        kinesis = create(server, "source", "target")
+        put(kinesis, "source", "before")
+        # As long as this worker has the lease, the pipe does not start.
+        lease = LEASE | {"owner": "other"}
+        store(server, {"lease/source": lease, "worker/others/other": 1})
+        apply(server, copy("source", "target", **{"from": "Latest"}))
+        put(kinesis, "source", "after")
+        eventually(lambda: "the worker other, which has other manifests" in listed(server, "source")["State"], what="the wait")
+        store(server, {"worker/others/other": None})
+        assert copied(kinesis, "target", 1) == [b"after"]
+        eventually(lambda: listed(server, "source")["State"] == "running", what="the end of the wait")
+
+
+@pytest.mark.nightly
+def test_a_server_that_was_killed_does_not_wait_for_its_own_lease():
+    with Server() as server:
+        kinesis = create(server, "source", "target")
+        apply(server, copy("source", "target"))
+        eventually(lambda: listed(server, "source")["State"] == "running", what="the start")
+        server.kill()
+        server.start()
+        put(kinesis, "source", "after")
+        eventually(lambda: k.read_stream(kinesis, "target")["shardId-000000000000"], seconds=8, what="the record")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import time
+from pipes.stand_ins import manifests
 from pipes.test_functions import HANDLER, function_pipe, put
 
 import pytest
@@ -120,3 +121,33 @@ def test_a_stopped_pipe_has_no_worker(make_stream, server, start_pipe):
     eventually(lambda: owners() == [True], what="the worker")
     pipe.stop()
     assert owners() == [False]
+
+
+@pytest.mark.nightly
+def test_a_move_to_latest_repeats_no_record(kinesis, make_stream, server, start_pipe, postgres):
+    stream = make_stream()
+    postgres.query("CREATE TABLE moved (id int)")
+    start_pipe(manifests({stream: {"to": {"postgresql": {"url": postgres.url, "table": "moved"}}}})).wait_for("running")
+    # A pipe that has just started looks for commands more often.
+    time.sleep(4)
+    anabranch(server, "pipe", "move", stream, "--to", "latest")
+    put(kinesis, stream, '{"id": 1}')
+    time.sleep(5)
+    put(kinesis, stream, '{"id": 2}')
+    eventually(lambda: (2,) in postgres.query("SELECT id FROM moved"), what="the second row")
+    assert postgres.query("SELECT id FROM moved ORDER BY id") == [(1,), (2,)]
+
+
+@pytest.mark.nightly
+def test_the_state_of_a_silent_worker_says_how_old_it_is(make_stream, server, start_pipe):
+    stream = make_stream()
+    pipe = start_pipe(None, stream)
+
+    def state() -> str:
+        pipes = json.loads(anabranch(server, "pipe", "list", "--output", "json"))
+        return next((it["State"] for it in pipes if it["PipeName"] == stream), "")
+
+    eventually(lambda: state() == "running", what="the start")
+    pipe.kill()
+    time.sleep(5)
+    assert state().startswith("its worker last reported ")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import subprocess
 from collections.abc import Iterator
 from pipes.programs import Postgres
 from pipes.stand_ins import dead_letters_to, manifests, put, reasons
@@ -117,8 +118,31 @@ def test_lost_rows_of_a_replay_are_written_again_or_reported(server, kinesis, ma
     if case != "last":
         start_pipe(manifest)
     eventually(lambda: "has lost rows of" in (listed(server, stream)["LastError"] or ""), seconds=30, what="the last error")
-    if case != "last":
+    if case == "overwrites":
         assert written(database) == [1]
         anabranch(server, *replay)
     eventually(lambda: len(written(database)) >= 3, what="the lost rows")
     assert written(database) == [1, 2, 3]
+
+
+@pytest.mark.nightly
+def test_all_lost_replays_are_repeated_in_their_order(server, kinesis, make_stream, start_pipe, database):
+    """The first replay rejects the record 3 again, and would take it after the failover."""
+    stream, failures = make_stream(), make_stream()
+    database.query("ALTER TABLE written ADD CONSTRAINT later CHECK (id = 1)")
+    start_pipe(
+        manifests({stream: {"to": {"postgresql": {"url": database.url, "table": "written"}}, **dead_letters_to(failures)}})
+    )
+    put(kinesis, stream, {"id": 2}, {"id": 3}, {"id": 4}, {"id": 1})
+    eventually(lambda: written(database) == [1] and len(reasons(kinesis, failures)) == 3, what="three dead letters")
+    database.query("ALTER TABLE written DROP CONSTRAINT later")
+    copy_standby(database)
+    database.query("ALTER TABLE written ADD CONSTRAINT later CHECK (id <> 3)")
+    with pytest.raises(subprocess.CalledProcessError) as partly:
+        anabranch(server, "pipe", "replay", "--pipe", stream)
+    database.query("ALTER TABLE written DROP CONSTRAINT later")
+    anabranch(server, "pipe", "replay", "--pipe", stream, "--from", partly.value.stdout.split()[-1])
+    assert written(database) == [1, 2, 4, 3]
+    fail_over(database)
+    eventually(lambda: (listed(server, stream)["LastError"] or "").count("has repeated it") == 2, seconds=40, what="both replays")
+    assert written(database) == [1, 2, 4, 3]

@@ -11,7 +11,8 @@ import urllib.request
 from collections.abc import Iterator
 from pipes.programs import OpenSearch, PipeProcess, wait_until_stable
 from pipes.stand_ins import Request, StandIn, dead_letters_to, manifests, put, reasons
-from pipes.test_formats import LEASE, store, stored
+from pipes.test_control import anabranch
+from pipes.test_formats import LEASE, listed, store, stored
 
 import pytest
 from aws_kinesis_agg.aggregator import AggRecord
@@ -87,8 +88,38 @@ def test_dated_indexes_wait_while_they_are_closed_or_blocked(kinesis, make_strea
     assert reasons(kinesis, failed) == []
 
 
+@pytest.mark.nightly
+def test_a_record_for_a_closed_dated_index_can_be_skipped(server, kinesis, make_stream, start_pipe, opensearch):
+    stream, failed = make_stream(), make_stream()
+    opensearch.request(f"{stream}-2026.01.31", "PUT")
+    opensearch.request(f"{stream}-2026.01.31/_close", "POST")
+    days = enumerate(["02-01", "01-31", "02-01"])
+    put(kinesis, stream, *({"n": number, "at": f"2026-{day}T00:00:00Z"} for number, day in days))
+    to = {"opensearch": {"url": opensearch.url, "index": stream, "indexDate": {"field": "at"}}}
+    start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}}))
+    eventually(lambda: listed(server, stream).get("Blocked"), seconds=30, what="the record in the status")
+    assert reasons(kinesis, failed) == []
+    anabranch(server, "pipe", "skip", stream)
+    put(kinesis, stream, {"n": 3, "at": "2026-02-01T00:00:00Z"})
+    eventually(lambda: numbers(opensearch, f"{stream}-2026.02") == [0, 2, 3], seconds=40, what="the other documents")
+    assert reasons(kinesis, failed) == [f"index_closed_exception: closed (index {stream}-2026.01.31)"]
+
+
+@pytest.mark.nightly
+def test_deletes_wait_for_an_index_that_remembers_them(kinesis, make_stream, start_pipe, opensearch):
+    stream = make_stream()
+    opensearch.request(stream, "PUT", {"settings": {"index.gc_deletes": "5s"}})
+    put(kinesis, stream, {"id": 1, "n": 1})
+    upsert = {"key": ["id"], "deleteWhen": [{"data": {"op": ["delete"]}}]}
+    process = start_pipe(manifests({stream: {"to": {"opensearch": {"url": opensearch.url, "index": stream, "upsert": upsert}}}}))
+    process.wait_for(f"index.gc_deletes of {stream} is 5s")
+    assert numbers(opensearch, stream) == []
+    opensearch.request(f"{stream}/_settings", "PUT", {"index.gc_deletes": None})
+    eventually(lambda: numbers(opensearch, stream) == [1], seconds=30, what="the document")
+
+
 def bulk(opensearch, request: Request) -> bytes:
-    call = urllib.request.Request(opensearch.url + request.path, request.body, {"content-type": "application/x-ndjson"})
+    call = urllib.request.Request(opensearch.url + request.path, request.body or None, {"content-type": "application/x-ndjson"})
     with urllib.request.urlopen(call) as response:
         return response.read()
 
@@ -100,8 +131,11 @@ def test_a_late_request_changes_no_later_version(kinesis, make_stream, start_pip
     stream = make_stream()
     opensearch.request(stream, "PUT")
 
+    def first() -> Request | None:
+        return next((it for it in proxy.requests if it.method == "POST"), None)
+
     def answer(request: Request):
-        return (504, {}, "") if request is proxy.requests[0] else (200, {}, bulk(opensearch, request))
+        return (504, {}, "") if request is first() else (200, {}, bulk(opensearch, request))
 
     with contextlib.closing(proxy := StandIn(answer)):
         upsert = {"key": ["id"], "deleteWhen": [{"data": {"op": ["delete"]}}]}
@@ -119,7 +153,7 @@ def test_a_late_request_changes_no_later_version(kinesis, make_stream, start_pip
         put(kinesis, stream, {"id": "changed", "n": 2}, delete("deleted"), {"id": "created", "n": 2})
         expected = {(stream, key): {"id": key, "n": 2} for key in ("changed", "created")}
         eventually(lambda: documents(opensearch, stream) == expected, what="the second versions")
-        bulk(opensearch, proxy.requests[0])
+        bulk(opensearch, first())
     assert documents(opensearch, stream) == expected
 
 

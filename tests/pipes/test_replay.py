@@ -1,4 +1,4 @@
-"""`anabranch pipe replay --pipe` keeps the guarantee of the target when it is interrupted."""
+"""`anabranch pipe replay --pipe` misses no dead letter, keeps the order of a key, and keeps the guarantee of the target."""
 
 from __future__ import annotations
 
@@ -7,14 +7,17 @@ import gzip
 import json
 import subprocess
 import threading
-from pipes.stand_ins import StandIn, accept, dead_letters_to, manifests, put
+import time
+from pipes.programs import Store
+from pipes.stand_ins import StandIn, accept, dead_letters_to, forward, manifests, put, reasons
+from pipes.test_control import anabranch
 from pipes.test_dead_letters import SHARD, ids, to_table
 from pipes.test_formats import call, stored
 
 import psycopg
 import pytest
 
-from harness.kinesis import eventually, read_all
+from harness.kinesis import eventually, read_all, wait_active
 from harness.server import Server, binary
 
 KEYS = {"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret"}
@@ -119,3 +122,111 @@ def test_an_upsert_is_replayed_only_with_overwrite(kinesis, make_stream, start_p
     assert postgres.query("SELECT v FROM overwritten") == [("new",)]
     assert output(start_replay(stream, "--overwrite")).startswith("1 records delivered")
     assert postgres.query("SELECT v FROM overwritten") == [("old",)]
+
+
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.nightly)])
+def test_a_replay_waits_for_a_dead_letter_that_is_being_written(
+    kinesis, server, make_stream, start_pipe, start_replay, postgres, workers
+):
+    """With two workers, only the dead letter of the one without the lease is late."""
+    stream, table, may_write = make_stream(workers), f"awaited{workers}", threading.Event()
+    postgres.query(f"CREATE TABLE {table} (id int CONSTRAINT never CHECK (id < 0))")
+
+    def answer(request):
+        if request.method == "PUT":
+            may_write.wait(50)
+        return forward(request, store.port)
+
+    with Store() as store, contextlib.closing(StandIn(answer)) as bucket:
+        failures = {"s3": {"bucket": "records", "endpoint": bucket.url, "credentials": "keys"}}
+        spec = {"to": to_table(postgres, table), "retry": {"attempts": 0}, "onFailure": failures}
+        for _ in range(workers):
+            start_pipe(manifests({stream: spec}, keys=KEYS))
+        shard = 0
+        if workers == 2:
+            shares = lambda: (stored(server, f"layout/{stream}") or {"shares": [{}]})["shares"]  # noqa: E731
+            [shard] = eventually(lambda: shares()[1:] and shares()[1]["shards"], seconds=40, what="the second worker")
+        kinesis.put_record(StreamName=stream, PartitionKey="k", ExplicitHashKey=str(shard * 2**127), Data=b'{"id": 1}')
+        eventually(lambda: bucket.requests, what="the dead letter")
+        postgres.query(f"ALTER TABLE {table} DROP CONSTRAINT never")
+        replay = start_replay(stream)
+        # A worker sees the order within three seconds.
+        time.sleep(4 * workers)
+        may_write.set()
+        assert output(replay).startswith("1 records delivered")
+    assert ids(postgres, table) == [1]
+
+
+def turns(postgres, table: str) -> list[int]:
+    return [number for (number,) in postgres.query(f"SELECT id FROM {table} ORDER BY turn")]
+
+
+def test_a_key_keeps_its_order_across_a_reshard(kinesis, server, make_stream, start_pipe, start_replay, postgres):
+    stream, first, failures = make_stream(), make_stream(), make_stream()
+    postgres.query("CREATE TABLE ordered (turn serial, id int CONSTRAINT never CHECK (id < 0))")
+    put(kinesis, stream, *({"id": number} for number in range(10)))
+    kinesis.split_shard(StreamName=stream, ShardToSplit=SHARD, NewStartingHashKey=str(2**127))
+    wait_active(kinesis, stream)
+    put(kinesis, stream, {"id": 10})
+    spec = {"to": to_table(postgres, "ordered"), "batch": {"records": 1}}
+    pipe = start_pipe(manifests({stream: spec | dead_letters_to(first)}))
+    letters = [it["Data"] for it in read_all(kinesis, first, SHARD, at_least=11)]
+    pipe.stop()
+    postgres.query("ALTER TABLE ordered DROP CONSTRAINT never")
+    # A dead-letter stream with several shards can be read in this order.
+    put(kinesis, failures, letters[-1], *letters[:-1])
+    start_pipe(manifests({stream: spec | dead_letters_to(failures)})).wait_for("running")
+    assert output(start_replay(stream)).startswith("11 records delivered")
+    assert turns(postgres, "ordered") == list(range(11))
+    since = anabranch(server, "pipe", "replay", failures).split()[-1]
+    eventually(lambda: len(turns(postgres, "ordered")) == 22, what="the records from the stream")
+    assert turns(postgres, "ordered") == list(range(11)) * 2
+    assert anabranch(server, "pipe", "replay", failures, "--from", since).split()[::11] == ["0", since]
+
+
+@pytest.mark.nightly
+def test_a_dead_letter_whose_last_fragment_is_late_is_in_the_next_replay(kinesis, server, make_stream, start_pipe, postgres):
+    stream, first, failures = make_stream(), make_stream(), make_stream()
+    postgres.query("CREATE TABLE fragments (id int)")
+    put(kinesis, stream, b"x" * 1_000_000)
+    pipe = start_pipe(manifests({stream: {"to": to_table(postgres, "fragments"), **dead_letters_to(first)}}))
+    *head, last = [it["Data"] for it in read_all(kinesis, first, SHARD, at_least=4)]
+    pipe.stop()
+    put(kinesis, failures, *head)
+    with pytest.raises(subprocess.CalledProcessError) as partly:
+        anabranch(server, "pipe", "replay", failures)
+    since = partly.value.stdout.splitlines()[0].split()[-1]
+    eventually(lambda: kinesis.put_record(StreamName=failures, PartitionKey="k", Data=last), what="room in the shard")
+    assert anabranch(server, "pipe", "replay", failures, "--from", since).startswith("1 records")
+
+
+FAILS_EVEN_NUMBERS = """
+import base64, json
+
+def handler(event, context):
+    def result(it):
+        number = json.loads(base64.b64decode(it["data"]))["id"]
+        data = base64.b64encode(json.dumps({"id": number + 100}).encode()).decode()
+        return {**it, "data": data, "result": "ProcessingFailed" if FAILS and number % 2 == 0 else "Ok"}
+    return {"records": [result(it) for it in event["records"]]}
+"""
+
+
+@pytest.mark.nightly
+def test_a_key_keeps_its_order_whether_the_function_or_the_target_has_rejected_it(
+    kinesis, make_stream, start_pipe, start_replay, start_function, postgres
+):
+    stream, failures = make_stream(), make_stream()
+    postgres.query("CREATE TABLE staged (turn serial, id int CONSTRAINT never CHECK (id < 0))")
+    put(kinesis, stream, *({"id": number} for number in range(6)))
+    manifest = manifests({stream: {"transform": {}, "to": to_table(postgres, "staged"), **dead_letters_to(failures)}})
+    pipe = start_pipe(manifest)
+    start_function(f"FAILS = True\n{FAILS_EVEN_NUMBERS}", pipe.runtime_api)
+    eventually(lambda: len(reasons(kinesis, failures)) == 6, seconds=30, what="all dead letters")
+    pipe.stop()
+    postgres.query("ALTER TABLE staged DROP CONSTRAINT never")
+    pipe = start_pipe(manifest)
+    start_function(f"FAILS = False\n{FAILS_EVEN_NUMBERS}", pipe.runtime_api)
+    pipe.wait_for("running")
+    assert output(start_replay(stream)).startswith("6 records delivered")
+    assert turns(postgres, "staged") == list(range(100, 106))

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import json
+import re
+import threading
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pipes.deliveries import Delivery
 from pipes.programs import Store, wait_until_stable
 from pipes.redshift import Redshift
-from pipes.stand_ins import Request, StandIn
-from pipes.test_formats import LEASE, SHARD
+from pipes.stand_ins import Request, StandIn, forward
+from pipes.test_formats import LEASE, SHARD, stored
 from pipes.test_formats import store as write_state
 
 import boto3
@@ -68,10 +69,7 @@ def write_only(store: Store, *dropped_headers: str) -> StandIn:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(request.body)
             return 200, {"etag": '"1"'}, ""
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", store.port, timeout=30)) as connection:
-            connection.request("PUT", request.path, request.body, dict(request.headers))
-            response = connection.getresponse()
-            return response.status, {"etag": response.headers.get("etag", "")}, response.read()
+        return forward(request, store.port)
 
     return StandIn(answer)
 
@@ -158,3 +156,72 @@ def test_a_merged_shard_that_release_743f1a3_began_early_stays_in_its_plan(serve
     delivery.start_files(store, LINES)
     eventually(lambda: 2 in ids(store), what="the record after the plan")
     assert wait_until_stable(lambda: ids(store), seconds=0.5) == [1, 2]
+
+
+DAYS = ["2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"]
+FIRST_DAY_OF_ALL = f"""
+import base64, json
+
+def handler(event, context):
+    def result(it):
+        data = json.loads(base64.b64decode(it["data"])) | ({{"created": "{DAYS[0]}"}} if MOVES else {{}})
+        return {{**it, "result": "Ok", "data": base64.b64encode(json.dumps(data).encode()).decode()}}
+    return {{"records": [result(it) for it in event["records"]]}}
+"""
+
+
+@contextlib.contextmanager
+def half_written(store: Store, delivery: Delivery, started=lambda _: None, can_read: bool = True, **spec) -> Iterator[dict]:
+    """The store has taken the file of the first day, and refused that of the second. Yields the settings of the stopped pipe."""
+    is_repaired = threading.Event()
+
+    def answer(request: Request):
+        is_denied = "=02" in request.path.replace("%3D", "=") and not is_repaired.is_set()
+        return (403, {}, "") if is_denied or not (can_read or request.method == "PUT") else forward(request, store.port)
+
+    delivery.put([{"id": it, "created": DAYS[it % 2], "updated": DAYS[it // 2]} for it in range(4)])
+    with contextlib.closing(StandIn(answer)) as bucket:
+        settings = {"compression": "None", "endpoint": bucket.url, "partitionByTime": {"field": "created", "period": "Day"}}
+        process = delivery.start_files(store, settings, **spec)
+        started(process)
+        eventually(lambda: ids(store) == [0, 2], seconds=30, what="the file of the first day")
+        process.stop()
+        is_repaired.set()
+        yield settings
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"partitionByTime": {"field": "updated", "period": "Day"}},
+        pytest.param({"format": "Raw"}, marks=pytest.mark.nightly),
+        pytest.param({"partitionByTime": None}, marks=pytest.mark.nightly),
+    ],
+    ids=["field", "format", "folders"],
+)
+def test_changed_settings_lose_and_repeat_no_record_of_a_half_written_batch(server, store, delivery, change):
+    with half_written(store, delivery) as settings:
+        delivery.start_files(store, settings | change)
+        eventually(lambda: stored(server, f"file/{delivery.stream}") is None, what="the end of the batch")
+    found = re.findall(rb'"id": ?(\d)', b"".join(it.read_bytes() for it in delivery.files()))
+    assert sorted(map(int, found)) == [0, 1, 2, 3]
+
+
+@pytest.mark.nightly
+def test_changed_settings_stop_a_pipe_that_cannot_look_for_its_files(store, delivery):
+    with half_written(store, delivery, can_read=False) as settings:
+        changed = delivery.start_files(store, settings | {"partitionByTime": {"field": "updated", "period": "Day"}})
+        changed.wait_for("may have been written with the former settings")
+        changed.stop()
+        delivery.start_files(store, settings)
+        eventually(lambda: ids(store) == [0, 1, 2, 3], what="the other file")
+
+
+@pytest.mark.nightly
+def test_a_function_that_moves_records_to_a_written_folder_loses_none(store, delivery, start_function):
+    def function(moves: bool):
+        return lambda process: start_function(f"MOVES = {moves}\n{FIRST_DAY_OF_ALL}", process.runtime_api)
+
+    with half_written(store, delivery, function(False), transform={}) as settings:
+        function(True)(delivery.start_files(store, settings, transform={}))
+        eventually(lambda: set(ids(store)) == {0, 1, 2, 3}, seconds=30, what="all records")

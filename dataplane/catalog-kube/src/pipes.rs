@@ -72,7 +72,7 @@ impl Pipes {
             sleep(BACKOFF).await;
         };
         if scope.is_none() {
-            warn!("the worker has no UID: a pipe that is created again can keep its position");
+            warn!("the worker has no UID: a pipe that is created again keeps its position");
         }
         let (sender, receiver) = watch::channel(None);
         let watching = follow_all(
@@ -264,8 +264,15 @@ fn catalog_error(error: kube::Error) -> PipeCatalogError {
 fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
     match &guarded.0 {
         Ok(pipe) => {
-            let uid = scope.zip(pipe.uid());
-            PipeObject::new(pipe.clone(), uid.map(|(scope, id)| format!("{scope}/{id}")))
+            let uid = pipe.uid().map(|id| match scope {
+                Some(scope) => format!("{scope}/{id}"),
+                None => id,
+            });
+            let mut object = PipeObject::new(pipe.clone(), uid);
+            if let Ok(desired) = &mut object.desired {
+                desired.created_at = pipe.creation_timestamp().map(|it| it.0.as_millisecond());
+            }
+            object
         }
         Err(error) => PipeObject {
             generation: guarded.meta().generation,

@@ -1,4 +1,4 @@
-//! Decides which worker has the lease of which pipe. Pure: all workers of a group come to the same result.
+//! Decides which worker has the lease of which pipe. Pure: workers that see the same group come to the same result.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,19 +11,46 @@ use serde_json::Value;
 pub(crate) const BEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// A worker is lost if its time does not change for this long.
 pub(crate) const LOST_AFTER: Duration = Duration::from_secs(10);
-/// Then its entry is removed.
+/// Before that, it has missed a report, and its last one no longer counts.
+const LATE_AFTER: Duration = Duration::from_secs(5);
+/// The entry of a lost worker is removed after this time.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 
-/// What each worker last showed, and for how long that was seen unchanged. The keys are `GROUP/WORKER`.
+/// A worker that is lost before it has run for this long may be in a crash loop. After two of these, a new worker gets no work until
+/// it has run for this long, because each loss stops its pipes on all workers.
+const PROBATION: Duration = Duration::from_mins(1);
+/// How long such a loss counts. Longer than the backoff of the kubelet.
+const CRASH_MEMORY: Duration = Duration::from_mins(10);
+
+/// What this worker has seen of all workers.
 #[derive(Debug, Default)]
-pub(crate) struct Liveness(BTreeMap<String, (Value, Duration)>);
+pub(crate) struct Liveness {
+    /// The keys are `GROUP/WORKER`.
+    seen: BTreeMap<String, Seen>,
+    /// For each group, how long ago its last two workers were lost early.
+    crashes: BTreeMap<String, Vec<Duration>>,
+}
+
+#[derive(Debug)]
+struct Seen {
+    beat: Value,
+    /// For how long `beat` has not changed.
+    silence: Duration,
+    /// Since the worker has appeared, or has come back.
+    age: Duration,
+    is_suspect: bool,
+}
 
 /// The workers that run.
 #[derive(Debug, Default)]
 pub(crate) struct Workers {
-    /// Those with the same pipes as this one, which is among them.
+    /// Those with the same pipes as this one, which is among them. Without those on [`PROBATION`].
     pub group: BTreeSet<String>,
     pub all: BTreeSet<String>,
+    /// Those of other groups.
+    pub foreign: BTreeSet<String>,
+    /// Those of `all` that have missed a report.
+    pub late: BTreeSet<String>,
     /// Whether one in the group reports no feature level, as release 743f1a3.
     pub has_old: bool,
 }
@@ -33,24 +60,64 @@ impl Liveness {
     pub(crate) fn observe(&mut self, beats: &BTreeMap<String, Value>, elapsed: Duration) {
         // While the server was unavailable, the others could not show anything either.
         let elapsed = elapsed.min(BEAT_INTERVAL * 2);
-        let seen = beats.iter().map(|(worker, beat)| {
-            let before = self.0.get(worker).filter(|(before, _)| before == beat);
-            let silence = before.map_or(Duration::ZERO, |(_, silence)| *silence + elapsed);
-            (worker.clone(), (beat.clone(), silence))
+        self.crashes.retain(|_, times| {
+            times.iter_mut().for_each(|it| *it += elapsed);
+            times.retain(|it| *it < CRASH_MEMORY);
+            !times.is_empty()
         });
-        self.0 = seen.collect();
+        let mut earlier = std::mem::take(&mut self.seen);
+        for (key, beat) in beats {
+            let group = key.split('/').next().unwrap_or_default();
+            let before = earlier.remove(key);
+            let Some(mut seen) = before.filter(|it| it.beat == *beat || it.silence < LOST_AFTER)
+            else {
+                let seen = Seen {
+                    beat: beat.clone(),
+                    silence: Duration::ZERO,
+                    age: Duration::ZERO,
+                    is_suspect: self.crashes.get(group).is_some_and(|it| it.len() > 1),
+                };
+                self.seen.insert(key.clone(), seen);
+                continue;
+            };
+            let was_live = seen.silence < LOST_AFTER;
+            seen.age += elapsed;
+            seen.silence = if seen.beat == *beat {
+                seen.silence + elapsed
+            } else {
+                Duration::ZERO
+            };
+            seen.beat.clone_from(beat);
+            // One that never reported again was dead before this worker started.
+            if was_live
+                && seen.silence >= LOST_AFTER
+                && seen.silence < seen.age
+                && seen.age < PROBATION
+            {
+                let times = self.crashes.entry(group.to_owned()).or_default();
+                times.insert(0, Duration::ZERO);
+                times.truncate(2);
+            }
+            self.seen.insert(key.clone(), seen);
+        }
     }
 
     /// `levels` has the keys of the workers that report a feature level.
     pub(crate) fn workers(&self, group: &str, levels: &BTreeSet<String>) -> Workers {
         let mut workers = Workers::default();
-        let live = self.0.iter().filter(|(_, (_, it))| *it < LOST_AFTER);
-        for (key, (its_group, id)) in live.filter_map(|(key, _)| Some((key, key.split_once('/')?)))
-        {
+        for (key, seen) in self.seen.iter().filter(|(_, it)| it.silence < LOST_AFTER) {
+            let Some((its_group, id)) = key.split_once('/') else {
+                continue;
+            };
             workers.all.insert(id.to_owned());
-            if its_group == group {
+            (workers.late).extend((seen.silence >= LATE_AFTER).then(|| id.to_owned()));
+            if its_group != group {
+                workers.foreign.insert(id.to_owned());
+                continue;
+            }
+            workers.has_old |= !levels.contains(key);
+            if !seen.is_suspect || seen.age >= PROBATION {
                 workers.group.insert(id.to_owned());
-                workers.has_old |= !levels.contains(key);
             }
         }
         workers
@@ -58,8 +125,11 @@ impl Liveness {
 
     /// The entries of workers that were killed.
     pub(crate) fn forgotten(&self) -> impl Iterator<Item = (&String, &Value)> {
-        let silent = self.0.iter().filter(|(_, (_, it))| *it >= FORGOTTEN_AFTER);
-        silent.map(|(key, (beat, _))| (key, beat))
+        let silent = self
+            .seen
+            .iter()
+            .filter(|(_, it)| it.silence >= FORGOTTEN_AFTER);
+        silent.map(|(key, it)| (key, &it.beat))
     }
 }
 
@@ -99,8 +169,14 @@ pub(crate) fn assign(
     changes
 }
 
-/// The lease with which `me` runs a pipe whose manifest says `from`. `now` is in milliseconds since 1970.
-pub(crate) fn next_lease(me: &str, from: &str, before: Option<&PipeLease>, now: i64) -> PipeLease {
+/// The lease with which `me` runs a pipe whose manifest says `from`. `latest` is the moment that `Latest` stands for. It and `now`
+/// are in milliseconds since 1970.
+pub(crate) fn next_lease(
+    me: &str,
+    (from, latest): (&str, i64),
+    before: Option<&PipeLease>,
+    now: i64,
+) -> PipeLease {
     let owner = Some(me.to_owned());
     match before {
         Some(before) if before.from == from => PipeLease {
@@ -116,7 +192,7 @@ pub(crate) fn next_lease(me: &str, from: &str, before: Option<&PipeLease>, now: 
             from: from.to_owned(),
             // `Latest` must stay the same moment after a restart.
             start: match from {
-                "Latest" => anabranch_client::rfc3339(anabranch_wire::Timestamp(now)),
+                "Latest" => anabranch_client::rfc3339(anabranch_wire::Timestamp(latest)),
                 from => from.to_owned(),
             },
             unknown: before.map(|it| it.unknown.clone()).unwrap_or_default(),
@@ -167,7 +243,7 @@ mod tests {
                 let workers = Workers {
                     group: workers.clone(),
                     all: workers.clone(),
-                    has_old: false,
+                    ..Workers::default()
                 };
                 let changes = assign(me, &pipes, leases, &workers);
                 let released = changes.release.iter().map(|pipe| (pipe, None));
@@ -213,8 +289,28 @@ mod tests {
     }
 
     #[test]
+    fn after_two_early_crashes_a_new_worker_has_to_run_for_a_minute() {
+        let (mut liveness, mut beats) = (Liveness::default(), BTreeMap::new());
+        let mut time = 0;
+        let mut run = |worker: &str, looks: u32| {
+            for _ in 0..looks {
+                time += 1;
+                beats.extend(["me", worker].map(|it| (format!("g/{it}"), Value::from(time))));
+                liveness.observe(&beats, BEAT_INTERVAL);
+            }
+            liveness
+                .workers("g", &BTreeSet::new())
+                .group
+                .contains(worker)
+        };
+        assert!(run("first", 2) && run("me", 4) && run("second", 2) && run("me", 4));
+        assert!(!run("third", 20));
+        assert!(run("third", 1));
+    }
+
+    #[test]
     fn a_worker_of_another_group_keeps_its_pipe_until_it_is_lost() {
-        let leases = BTreeMap::from([("p".to_owned(), next_lease("old", "Latest", None, 0))]);
+        let leases = BTreeMap::from([("p".to_owned(), next_lease("old", ("Latest", 0), None, 0))]);
         let mut liveness = Liveness::default();
         let mut look = |beat: u32, seconds: u64| {
             let beats = [

@@ -10,6 +10,7 @@ use anabranch_crds::DesiredPipe;
 use anabranch_wire::shapes::{Record, StreamDescriptionSummary};
 use anabranch_wire::{Blob, Text, Timestamp};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::decode::Parsed;
 
@@ -52,6 +53,8 @@ pub(crate) struct UserRecord {
     pub data: Blob,
     /// Whether decoding has changed the data, which release 743f1a3 then could not read as JSON.
     pub is_decoded: bool,
+    /// Whether it is from a dead letter with the result of a transformation.
+    pub is_transformed: bool,
     /// What `Target::check` made of the data, so that it is parsed once.
     pub prepared: Option<Prepared>,
     /// The structure of `data`, once something has read it as JSON. Other data needs a new one.
@@ -80,6 +83,7 @@ impl UserRecord {
             partition_key: record.partition_key,
             data: record.data,
             is_decoded: false,
+            is_transformed: false,
             prepared: None,
             parsed: Parsed::default(),
         }
@@ -223,11 +227,16 @@ pub(crate) struct Batch<'a> {
     /// The name of the files. Empty for other targets.
     pub name: &'a str,
     pub origin: Origin,
+    /// Each `Target::layout` with which files of this name may have been written, the oldest first.
+    pub layouts: &'a [Value],
 }
 
-/// Whether a [`Batch::shard_key`] is that of a replay. No name of a stream or a shard has a slash.
-pub(crate) fn is_replay_key(shard_key: &str) -> bool {
-    shard_key.contains('/')
+/// The members of a [`Batch`] that are about files.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PlannedFiles {
+    pub name: String,
+    pub origin: Origin,
+    pub layouts: Vec<Value>,
 }
 
 /// Who planned the files of a batch.
@@ -254,6 +263,20 @@ impl<'a> Batch<'a> {
             records,
             name: "",
             origin: Origin::New,
+            layouts: &[],
+        }
+    }
+
+    pub(crate) fn of_files(
+        source: &'a Source,
+        records: &'a [UserRecord],
+        files: &'a PlannedFiles,
+    ) -> Self {
+        Self {
+            name: &files.name,
+            origin: files.origin,
+            layouts: &files.layouts,
+            ..Self::of(source, records)
         }
     }
 
@@ -264,9 +287,9 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Whether the records are dead letters.
+    /// Whether the records are dead letters. No name of a stream or a shard has a slash.
     pub(crate) fn is_replay(&self) -> bool {
-        is_replay_key(self.shard_key)
+        self.shard_key.contains('/')
     }
 
     pub(crate) fn first_sequence_number(&self) -> &'a str {

@@ -1,6 +1,7 @@
 //! Pipes that release 743f1a3 has begun. They keep some of its rules for as long as they exist.
 
-use anabranch_client::CallError;
+use std::fmt::Display;
+
 use anabranch_wire::pipe_state::LEASES;
 use serde_json::Value;
 
@@ -25,6 +26,6 @@ pub(crate) async fn is_former(state: &PipeState, pipe: &str) -> Result<bool, Del
     }
 }
 
-pub(crate) fn state_failure(error: &CallError) -> DeliveryError {
+pub(crate) fn state_failure(error: &impl Display) -> DeliveryError {
     DeliveryError::Target(format!("cannot use the state of the pipe: {error}"))
 }

@@ -1,17 +1,21 @@
 //! Sends dead letters again: into their streams, or to their own pipe alone.
 
+pub(crate) mod history;
+
+use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use anabranch_client::{Kinesis, Position, rfc3339, timestamp};
+use anabranch_client::{Kinesis, Position, is_open, list_shards, rfc3339, timestamp};
 use anabranch_wire::Timestamp;
 use anabranch_wire::versioned_json::decode;
 use futures_util::TryStreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::batch::{Batch, Source};
-use crate::dead_letters::{DeadLetter, read_stream};
+use crate::batch::{Batch, Source, UserRecord};
+use crate::dead_letters::{Arrived, DeadLetter, read_stream};
 use crate::state::{PipeState, REPLAYS};
 use crate::stored::{ReplayOrder, ReplayResult};
 use crate::targets::{DeliveryError, StreamTarget, Target as _};
@@ -24,7 +28,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PUT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the command waits for the result of a pipe.
 const RESULT_TIMEOUT: Duration = Duration::from_hours(1);
-const CONFLICTS_MAX: usize = 5;
+/// The memory of the dead letters that one read of their stream keeps.
+const WINDOW_BYTES_MAX: usize = 256 << 20;
+/// How long after its arrival time a dead letter can become readable, and still be confirmed: the timeout of the client.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for a stream with one shard, in which only a record of the same millisecond can be missing.
+const COMMIT_TIMEOUT_IN_SHARD: Duration = Duration::from_secs(1);
+/// A dead letter that is older by the clock of this machine needs no wait, in milliseconds.
+const RECENT: i64 = 120_000;
 
 /// What was done with the failure records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,22 +44,89 @@ pub struct Replayed {
     pub records: usize,
     /// Failure records without the records themselves.
     pub incomplete: usize,
+    /// Where the next replay starts, by the clock of the server. `None` if there were no failure records.
+    pub until: Option<Timestamp>,
 }
 
-/// Reads the failure records of the stream `failures` from `from` on, and puts their records back. The error says what to do.
+/// Reads the failure records of the stream `failures` from `from` on, and puts their records back in the order in which their
+/// streams had them. The error says what to do.
 pub async fn replay(
     kinesis: &Arc<Kinesis>,
     failures: &str,
-    from: Position,
+    from: &Position,
 ) -> Result<Replayed, String> {
-    let mut letters = read_stream(Arc::clone(kinesis), failures.to_owned(), from);
-    let mut replayed = Replayed::default();
-    while let Some(letter) = letters.try_next().await? {
-        put(kinesis, &letter).await?;
-        replayed.records += letter.records.len();
-        replayed.incomplete += usize::from(letter.records.is_empty());
+    let from = from.clone().resolve(SystemTime::now());
+    let start = match from {
+        Position::Time(time) => time.as_millis(),
+        _ => i64::MIN,
+    };
+    let read = |until: i64| {
+        let letters = read_stream(Arc::clone(kinesis), failures.to_owned(), from.clone());
+        letters.try_filter(move |it| ready((start..until).contains(&it.time)))
+    };
+    let newest = read(i64::MAX).try_fold(None, |newest, it| ready(Ok(newest.max(Some(it.time)))));
+    let Some(until) = newest.await?.map(|newest| newest + 1) else {
+        return Ok(Replayed::default());
+    };
+    wait_for_commits(kinesis, failures, until).await?;
+    let mut replayed = Replayed {
+        until: Some(Timestamp(until)),
+        ..Replayed::default()
+    };
+    // Each read keeps the lowest dead letters from `first` on. A shard has a higher ID than its ancestors.
+    let mut first = None;
+    loop {
+        let (mut window, mut bytes, mut end) = (BTreeMap::new(), 0, None);
+        let mut letters = read(until);
+        replayed.incomplete = 0;
+        while let Some(Arrived { letter, number, .. }) = letters.try_next().await? {
+            let key =
+                (letter.records.first()).map(|it| (it.shard.clone(), it.checkpoint(), number));
+            replayed.incomplete += usize::from(key.is_none());
+            if key.is_none() || key < first || (end.is_some() && key >= end) {
+                continue;
+            }
+            bytes += memory(&letter);
+            window.insert(key, letter);
+            while bytes > WINDOW_BYTES_MAX
+                && window.len() > 1
+                && let Some((key, letter)) = window.pop_last()
+            {
+                (bytes, end) = (bytes - memory(&letter), key);
+            }
+        }
+        for letter in window.values() {
+            put(kinesis, letter).await?;
+            replayed.records += letter.records.len();
+        }
+        if end.is_none() {
+            return Ok(replayed);
+        }
+        first = end;
     }
-    Ok(replayed)
+}
+
+/// Waits until the dead letters that have arrived before `until` are readable. The next replay does not read them.
+async fn wait_for_commits(kinesis: &Kinesis, failures: &str, until: i64) -> Result<(), String> {
+    if timestamp(SystemTime::now()).as_millis() - until < RECENT {
+        let shards = list_shards(kinesis, failures).await;
+        let shards = shards.map_err(|error| error.to_string())?;
+        let has_several = shards.iter().filter(|it| is_open(it)).count() > 1;
+        sleep(if has_several {
+            COMMIT_TIMEOUT
+        } else {
+            COMMIT_TIMEOUT_IN_SHARD
+        })
+        .await;
+    }
+    Ok(())
+}
+
+fn memory(letter: &DeadLetter) -> usize {
+    let records = letter.records.iter();
+    records
+        .map(|it| 2 * size_of::<UserRecord>() + it.data.len())
+        .sum()
 }
 
 async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> {
@@ -91,14 +169,15 @@ pub async fn replay_to_pipe(
     from: i64,
     overwrites: bool,
 ) -> Result<(ReplayResult, i64), String> {
-    let until = timestamp(SystemTime::now()).as_millis();
+    let now = timestamp(SystemTime::now()).as_millis();
     let shared = state.shared().await.map_err(|error| error.to_string())?;
-    if shared.recent_owner(pipe, until).is_none() || shared.paused.contains(pipe) {
+    if shared.recent_owner(pipe, now).is_none() || shared.paused.contains(pipe) {
         return Err(format!("no worker runs {pipe}: start or resume it first"));
     }
     let new = ReplayOrder {
         from,
-        until,
+        // Records that the last replay has rejected can have its end as their time.
+        until: (shared.replay_ends.get(pipe)).map_or(now, |end| now.max(end.saturating_add(1))),
         // JSON numbers of up to 53 bits are exact everywhere.
         id: fastrand::u64(..1 << 53),
         attempt: 0,
@@ -106,12 +185,22 @@ pub async fn replay_to_pipe(
         result: None,
     };
     let key = format!("{REPLAYS}{pipe}");
-    let id = place(state, &key, &new).await?;
+    let history = state.replay_history(pipe).await;
+    let earlier = history.map_err(|error| error.to_string())?.replays;
+    let earlier = earlier.into_iter().map(|it| it.order);
+    let id = place(
+        state,
+        &key,
+        &new,
+        earlier.rev().find(|it| continues(it, &new)),
+    )
+    .await?;
     let deadline = Instant::now() + RESULT_TIMEOUT;
     while Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
-        let (_, order) = read_order(state, &key).await?;
-        let order = order.ok_or_else(|| format!("{pipe} was deleted"))?;
+        let order = read_order(state, &key)
+            .await?
+            .ok_or_else(|| format!("{pipe} was deleted"))?;
         if order.id != id {
             return Err("the replay has ended, and a later one has replaced its result".to_owned());
         }
@@ -124,47 +213,57 @@ pub async fn replay_to_pipe(
     ))
 }
 
-/// Stores an order for what `new` asks, unless one is open. Returns its ID.
-async fn place(state: &PipeState, key: &str, new: &ReplayOrder) -> Result<u64, String> {
+/// Stores an order for what `new` asks, unless one is open. Returns its ID. `earlier` is a replay before the last one that it
+/// [`continues`].
+async fn place(
+    state: &PipeState,
+    key: &str,
+    new: &ReplayOrder,
+    earlier: Option<ReplayOrder>,
+) -> Result<u64, String> {
     let mut sent = None;
-    for _ in 0..CONFLICTS_MAX {
-        let (before, stored) = read_order(state, key).await?;
-        // The client repeats a write whose response is lost, and the second one then fails.
-        if let Some(stored) = stored
-            .as_ref()
-            .filter(|it| sent == Some((it.id, it.attempt)))
-        {
-            return Ok(stored.id);
-        }
-        let order = next_order(stored, new)?;
-        let replacing = state.replace(key.to_owned(), before, json!(order));
-        if replacing.await.map_err(|error| error.to_string())? {
-            return Ok(order.id);
-        }
-        sent = Some((order.id, order.attempt));
-    }
-    Err("the replay has not started, because other commands order one: try again".to_owned())
+    let placing = state.update(key, |stored| {
+        let order = parse_order(key, stored).and_then(|stored| match stored {
+            // The client repeats a write whose response is lost, and the second one then fails.
+            Some(stored) if sent == Some((stored.id, stored.attempt)) => Ok(stored),
+            stored => next_order(stored, new, earlier.clone()),
+        });
+        let changed = order.as_ref().ok().map(|it| json!(it));
+        sent = order.as_ref().ok().map(|it| (it.id, it.attempt));
+        (changed.filter(|it| it != stored), order.map(|it| it.id))
+    });
+    placing.await.map_err(|error| error.to_string())?
 }
 
 /// A second replay of the same dead letters would deliver them twice, so an unfinished one goes on.
-fn next_order(stored: Option<ReplayOrder>, new: &ReplayOrder) -> Result<ReplayOrder, String> {
-    let Some(stored) = stored else {
-        return Ok(new.clone());
-    };
-    match &stored.result {
-        None if stored.from == new.from => Ok(stored),
-        None => Err(format!(
-            "a replay with --from {} is running: repeat that to wait for its end",
-            start_of_replay(stored.from)
-        )),
-        Some(result) if result.can_continue && stored.from == new.from => Ok(ReplayOrder {
-            attempt: stored.attempt.saturating_add(1),
+fn next_order(
+    stored: Option<ReplayOrder>,
+    new: &ReplayOrder,
+    earlier: Option<ReplayOrder>,
+) -> Result<ReplayOrder, String> {
+    if let Some(open) = stored.as_ref().filter(|it| it.result.is_none()) {
+        if open.from == new.from {
+            return Ok(open.clone());
+        }
+        let from = start_of_replay(open.from);
+        return Err(format!(
+            "a replay with --from {from} is running: repeat that to wait for its end"
+        ));
+    }
+    let unfinished = stored.filter(|it| continues(it, new)).or(earlier);
+    Ok(unfinished.map_or_else(
+        || new.clone(),
+        |unfinished| ReplayOrder {
+            attempt: unfinished.attempt.saturating_add(1),
             overwrites: new.overwrites,
             result: None,
-            ..stored
-        }),
-        Some(_) => Ok(new.clone()),
-    }
+            ..unfinished
+        },
+    ))
+}
+
+fn continues(ended: &ReplayOrder, new: &ReplayOrder) -> bool {
+    ended.from == new.from && ended.result.as_ref().is_some_and(|it| it.can_continue)
 }
 
 /// `--from` for this time, in milliseconds since 1970.
@@ -175,11 +274,14 @@ pub fn start_of_replay(from: i64) -> String {
     }
 }
 
-/// The entry as it is stored, and its order.
-async fn read_order(state: &PipeState, key: &str) -> Result<(Value, Option<ReplayOrder>), String> {
+async fn read_order(state: &PipeState, key: &str) -> Result<Option<ReplayOrder>, String> {
     let stored = state.entry(key).await.map_err(|error| error.to_string())?;
-    let order = stored.as_ref().map(|it| decode(key, it)).transpose();
-    Ok((json!(stored), order.map_err(|error| error.to_string())?))
+    parse_order(key, &stored.unwrap_or_default())
+}
+
+fn parse_order(key: &str, stored: &Value) -> Result<Option<ReplayOrder>, String> {
+    let order = (!stored.is_null()).then(|| decode(key, stored));
+    order.transpose().map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -253,8 +355,8 @@ mod tests {
                 rival: Some(json!(rival)).into(),
             });
             let state = PipeState { store };
-            assert_eq!(place(&state, "k", &order(1, 5, None)).await, expected);
-            let (_, stored) = read_order(&state, "k").await.expect("readable");
+            assert_eq!(place(&state, "k", &order(1, 5, None), None).await, expected);
+            let stored = read_order(&state, "k").await.expect("readable");
             let stored = stored.expect("stored");
             assert_eq!(stored.id, expected.unwrap_or(2));
             assert_eq!(stored.result.is_some(), rival.id == 1);

@@ -1,22 +1,29 @@
 //! What a pipe does and what is wrong, for its status, the log and the command line.
 
+mod fill;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use anabranch_wire::pipe_state::{RecordId, STARTING, StoredPipeHealth};
+use anabranch_wire::pipe_state::{PAUSED_STATE, RecordId, STARTING, StoredPipeHealth};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
-use tracing::error;
+use tracing::{error, warn};
 
+use self::fill::Fill;
 use crate::configured::ConfiguredPipe;
+use crate::dead_letters::LetterClock;
 use crate::spread::Load;
 use crate::stored::ShareReport;
 
 /// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]
-pub struct PipeReport(Mutex<Facts>);
+pub struct PipeReport {
+    facts: Mutex<Facts>,
+    pub(crate) letters: LetterClock,
+}
 
 #[derive(Debug, Default)]
 struct Facts {
@@ -65,22 +72,14 @@ struct Facts {
     skipped: Option<String>,
 }
 
-/// Measures how much of a batch of files a worker fills in a `batch.window`.
-#[derive(Debug, Default)]
-struct Fill {
-    /// When the measurement began, and the window.
-    since: Option<(Instant, Duration)>,
-    /// The sum over the batches since then, in percent.
-    sum: usize,
-    percent: Option<usize>,
-}
-
 /// What a worker does for a pipe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PipeRole {
     /// Nothing any more. Only the counters of its report mean something.
     #[default]
     None,
+    /// It would run the pipe, but a worker with other manifests has the lease. Its report says so.
+    Waiting,
     /// It runs some of the shards, and its report is about these.
     Member,
     /// It has the lease. Its report is about the whole pipe, except for the counters.
@@ -158,6 +157,7 @@ impl PipeHealth {
             stream: configured.pipe.stream.clone(),
             target: configured.target_name().to_owned(),
             is_ready: self.is_ready(),
+            is_starting: self.phase == PipePhase::Starting,
             state: self.state,
             rate: self.rate,
             last_error: self.last_error,
@@ -169,12 +169,10 @@ impl PipeHealth {
 
 /// A refusal is reported if it lasts longer than this. Halving a batch often ends it.
 const TROUBLE_MIN: Duration = Duration::from_millis(500);
+/// The entries of `expired_until`: twice the open shards of the largest stream.
+const EXPIRED_SHARDS_MAX: usize = 20_000;
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
-/// A measurement of [`Fill`] takes at least this time, and then ends after [`FILL_WINDOWS`] or [`FILL_PERCENT`].
-const FILL_INTERVAL: Duration = Duration::from_secs(5);
-const FILL_WINDOWS: u32 = 4;
-const FILL_PERCENT: usize = 1_600;
 
 impl PipeReport {
     pub(crate) fn stopped(&self, problem: Option<String>) {
@@ -197,10 +195,7 @@ impl PipeReport {
     pub(crate) fn started(&self, window: Duration) {
         let mut facts = self.lock();
         (facts.problem, facts.is_paused, facts.has_started) = (None, false, true);
-        facts.fill = Fill {
-            since: Some((Instant::now(), window)),
-            ..Fill::default()
-        };
+        facts.fill = Fill::since(Instant::now(), window);
     }
 
     pub fn role(&self) -> PipeRole {
@@ -208,8 +203,8 @@ impl PipeReport {
     }
 
     /// Whether this worker writes the status of the pipe.
-    pub fn is_owner(&self) -> bool {
-        self.role() == PipeRole::Owner
+    pub fn speaks_for_pipe(&self) -> bool {
+        matches!(self.role(), PipeRole::Owner | PipeRole::Waiting)
     }
 
     pub(crate) fn set_role(&self, role: PipeRole) {
@@ -271,7 +266,20 @@ impl PipeReport {
             per_minute: facts.per_minute,
             batches_percent: facts.sample_batches(now),
             fill_percent,
+            letters_until: Some(self.letters.written_until()).filter(|it| *it > 0),
         }
+    }
+
+    /// All workers of the pipe have written their dead letters before this time.
+    pub(crate) fn letters_until(&self) -> i64 {
+        let facts = self.lock();
+        let others = facts
+            .others
+            .iter()
+            .map(|(_, it)| it.as_ref()?.letters_until);
+        others.fold(self.letters.written_until(), |all, it| {
+            all.min(it.unwrap_or(0))
+        })
     }
 
     pub(crate) fn paused(&self) {
@@ -296,6 +304,9 @@ impl PipeReport {
     /// Notes that records of a shard have expired unread: those with these ordinals, or an unknown number.
     pub(crate) fn expired(&self, pipe: &str, shard: &str, ordinals: Option<&Range<u64>>) {
         let mut facts = self.lock();
+        if facts.expired_until.len() > EXPIRED_SHARDS_MAX {
+            facts.expired_until.pop_first();
+        }
         let what = match ordinals {
             None => {
                 // It counts as one record, so that the alert fires.
@@ -316,19 +327,20 @@ impl PipeReport {
             }
         };
         drop(facts);
-        self.lost(pipe, what);
+        self.lost(pipe, &what);
     }
 
     /// Shows a loss as the last error, and logs it unless it is that already.
-    pub(crate) fn lost(&self, pipe: &str, what: String) {
-        let mut facts = self.lock();
-        if facts
-            .last_error
-            .as_ref()
-            .is_none_or(|(_, last)| *last != what)
-        {
+    pub(crate) fn lost(&self, pipe: &str, what: &str) {
+        if self.lock().note(what) {
             error!(pipe, problem = what, "records lost");
-            facts.last_error = Some((SystemTime::now(), what));
+        }
+    }
+
+    /// The same for a problem that does not hold up the pipe.
+    pub(crate) fn warning(&self, pipe: &str, what: &str) {
+        if self.lock().note(what) {
+            warn!(pipe, problem = what, "pipe continues with a problem");
         }
     }
 
@@ -363,10 +375,7 @@ impl PipeReport {
             cause,
             error: error.to_owned(),
         };
-        let last = facts.last_error.as_ref();
-        if last.is_none_or(|(_, last)| last != error) {
-            facts.last_error = Some((SystemTime::now(), error.to_owned()));
-        }
+        facts.note(error);
         facts.troubles.insert(place, trouble);
     }
 
@@ -397,7 +406,7 @@ impl PipeReport {
         let (phase, state) = match (&facts.problem, worst) {
             (Some(problem), _) => (PipePhase::NotRunning, problem.clone()),
             (None, Some(trouble)) => trouble.state(),
-            (None, None) if facts.is_paused => (PipePhase::Paused, "paused".to_owned()),
+            (None, None) if facts.is_paused => (PipePhase::Paused, PAUSED_STATE.to_owned()),
             (None, None) if facts.has_started => (PipePhase::Running, "running".to_owned()),
             (None, None) => (PipePhase::Starting, STARTING.to_owned()),
         };
@@ -439,7 +448,7 @@ impl PipeReport {
     }
 
     fn lock(&self) -> MutexGuard<'_, Facts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -454,7 +463,13 @@ fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&ShareReport>)
     };
     if share.phase > health.phase {
         health.phase = share.phase;
-        health.state.clone_from(&share.state);
+        health.state = match share.phase {
+            // Only this worker may have the problem, such as an outdated Secret.
+            PipePhase::TargetUnavailable | PipePhase::NotRunning => {
+                format!("worker {worker}: {}", share.state)
+            }
+            _ => share.state.clone(),
+        };
         health.blocked.clone_from(&share.blocked);
     }
     // Each begins with its time.
@@ -463,21 +478,6 @@ fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&ShareReport>)
         (Some(own), Some(other)) => Some(format!("{own}; {other}")),
         (own, other) => own.or(other),
     };
-}
-
-impl Fill {
-    fn measure(&mut self, now: Instant) -> Option<usize> {
-        let (since, window) = self.since?;
-        let elapsed = now.saturating_duration_since(since);
-        if elapsed >= FILL_INTERVAL
-            && (elapsed >= window * FILL_WINDOWS || self.sum >= FILL_PERCENT)
-        {
-            let percent = self.sum as u128 * window.as_millis() / elapsed.as_millis();
-            self.percent = usize::try_from(percent).ok();
-            (self.since, self.sum) = (Some((now, window)), 0);
-        }
-        self.percent
-    }
 }
 
 impl Trouble {
@@ -499,6 +499,15 @@ impl Trouble {
 }
 
 impl Facts {
+    /// Sets the last error. Returns whether it is a new one.
+    fn note(&mut self, error: &str) -> bool {
+        let is_new = (self.last_error.as_ref()).is_none_or(|(_, last)| last != error);
+        if is_new {
+            self.last_error = Some((SystemTime::now(), error.to_owned()));
+        }
+        is_new
+    }
+
     fn measure_rate(&mut self, now: Instant) {
         let (since, before) = *self.rate_measured.get_or_insert((now, self.sent));
         let elapsed = now.saturating_duration_since(since);
@@ -601,6 +610,7 @@ mod tests {
             per_minute: Some(600),
             batches_percent: 150,
             fill_percent: None,
+            letters_until: None,
         }
     }
 

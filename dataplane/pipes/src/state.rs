@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::assignment::Workers;
+use crate::replay::history::{self, History};
 use crate::spread::Layout;
 use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition};
 use crate::targets::{DOCUMENTS, VERSIONS};
@@ -31,7 +32,7 @@ pub(crate) const COLUMNS: &str = "columns/";
 pub(crate) const ORIGINS: &str = "origin/";
 /// `replay/PIPE`: a [`ReplayOrder`].
 pub(crate) const REPLAYS: &str = "replay/";
-/// `replayed/PIPE/ID/PHASE/…`: the positions, the plan and the counts of the last replay.
+/// `replayed/PIPE/ID/…`: the positions, the plan and the counts of a replay. See [`History`].
 pub(crate) const REPLAYED: &str = "replayed/";
 
 /// `layout/PIPE`: a [`Layout`].
@@ -45,6 +46,9 @@ const LEVEL: u32 = 1;
 
 /// A worker whose time is older than this, in milliseconds, does not keep a user from deleting its pipe.
 const STALE_AFTER_MILLIS: i64 = 15_000;
+
+/// How often [`PipeState::update`] writes. Each failure is the success of another writer.
+const CONFLICTS_MAX: usize = 20;
 
 /// A map with conditional writes.
 #[async_trait]
@@ -102,6 +106,8 @@ pub(crate) struct SharedState {
     pub skipped: BTreeMap<String, String>,
     /// The replays without a result, by pipe.
     pub replays: BTreeMap<String, ReplayOrder>,
+    /// The end of the last replay of each pipe, with a result or without.
+    pub replay_ends: BTreeMap<String, i64>,
     /// Those that belong to the leases.
     pub layouts: BTreeMap<String, Layout>,
     /// By pipe and worker. `None` if this release cannot read it.
@@ -126,6 +132,15 @@ pub(crate) struct Takeover<'a> {
 pub(crate) enum ReadError {
     #[error("{0}, or move the pipe with `anabranch pipe move`")]
     Unreadable(#[from] Unreadable),
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// Why an entry was not updated.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UpdateError {
+    #[error("other writers keep changing {0}")]
+    Contended(String),
     #[error(transparent)]
     Call(#[from] CallError),
 }
@@ -196,6 +211,25 @@ impl PipeState {
         let conditions = PipeEntries::from([(key.clone(), before)]);
         let entries = PipeEntries::from([(key, after)]);
         self.store.write(conditions, entries).await
+    }
+
+    /// Reads an entry and replaces it, until no other write comes between. `change` returns the new value, if any, and the result.
+    pub(crate) async fn update<T>(
+        &self,
+        key: &str,
+        mut change: impl FnMut(&Value) -> (Option<Value>, T),
+    ) -> Result<T, UpdateError> {
+        for _ in 0..CONFLICTS_MAX {
+            let before = self.entry(key).await?.unwrap_or_default();
+            let (after, result) = change(&before);
+            let Some(after) = after else {
+                return Ok(result);
+            };
+            if self.replace(key.to_owned(), before, after).await? {
+                return Ok(result);
+            }
+        }
+        Err(UpdateError::Contended(key.to_owned()))
     }
 
     /// Takes a lease. Returns the layout that was stored with it, or `None` if the lease has changed since it was read.
@@ -281,26 +315,25 @@ impl PipeState {
         lease: &PipeLease,
         stream: &str,
         listed: &[Shard],
-    ) -> Result<Option<Layout>, CallError> {
+    ) -> Result<Option<Layout>, UpdateError> {
         let key = format!("{LAYOUTS}{pipe}");
-        // A write fails only if another worker has added shards, which it does once for each.
-        loop {
-            let stored = json!(self.entry(&key).await?);
-            let before = decode::<Layout>(&key, &stored).ok();
-            let Some(before) = before.filter(|it| it.belongs_to(lease)) else {
-                return Ok(None);
-            };
-            if before.stream.as_ref().is_some_and(|it| it != stream) {
-                // The stream was created again.
-                self.end_layout(pipe, &json!(lease)).await?;
-                return Ok(None);
-            }
+        let is_of_stream = |layout: &Layout| layout.stream.as_ref().is_none_or(|it| it == stream);
+        let extending = self.update(&key, |stored| {
+            let before = decode::<Layout>(&key, stored).ok();
+            let before = before.filter(|it| it.belongs_to(lease));
             let mut layout = before.clone();
-            layout.extend(stream, listed);
-            if layout == before || self.replace(key.clone(), stored, json!(layout)).await? {
-                return Ok(Some(layout));
+            if let Some(layout) = layout.as_mut().filter(|it| is_of_stream(it)) {
+                layout.extend(stream, listed);
             }
+            ((layout != before).then(|| json!(layout)), layout)
+        });
+        let layout = extending.await?;
+        if layout.as_ref().is_some_and(|it| !is_of_stream(it)) {
+            // The stream was created again.
+            self.end_layout(pipe, &json!(lease)).await?;
+            return Ok(None);
         }
+        Ok(layout)
     }
 
     /// The pipes that have a lease, each with the UID of its object if that is known.
@@ -335,7 +368,7 @@ impl PipeState {
         ];
         let mut entries = self.without_progress(pipe).await?;
         entries.extend(others.map(|prefix| (format!("{prefix}{pipe}"), Value::Null)));
-        let replayed = self.store.list(vec![format!("{REPLAYED}{pipe}/")]).await?;
+        let replayed = self.store.list(vec![history::prefix(pipe)]).await?;
         entries.extend(replayed.into_keys().map(|key| (key, Value::Null)));
         if !self.store.write(conditions, entries).await? {
             return Ok(());
@@ -388,6 +421,11 @@ impl PipeState {
         Ok(progress)
     }
 
+    pub(crate) async fn replay_history(&self, pipe: &str) -> Result<History, CallError> {
+        let entries = self.store.list(vec![history::prefix(pipe)]).await?;
+        Ok(History::of(pipe, &entries))
+    }
+
     pub(crate) async fn entry(&self, key: &str) -> Result<Option<Value>, CallError> {
         Ok(self.store.list(vec![key.to_owned()]).await?.remove(key))
     }
@@ -407,6 +445,7 @@ impl SharedState {
                 SKIPPED => (state.skipped).extend(value.as_str().map(|it| (name, it.to_owned()))),
                 REPLAYS => {
                     let order = decode::<ReplayOrder>(&key, &value).ok();
+                    (state.replay_ends).extend(order.as_ref().map(|it| (name.clone(), it.until)));
                     let order = order.filter(|order| order.result.is_none());
                     state.replays.extend(order.map(|it| (name, it)));
                 }

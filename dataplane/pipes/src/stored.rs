@@ -6,10 +6,11 @@ use anabranch_consumers::{Lease as ShardPosition, PIPE_POSITIONS};
 use anabranch_wire::Text;
 use anabranch_wire::pipe_state::{PipeLease, RecordId};
 use anabranch_wire::versioned_json::{Unreadable, decode};
-use serde::{Deserialize, Serialize};
+use serde::ser::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::batch::{Checkpoint, Origin};
+use crate::batch::{Checkpoint, Origin, PlannedFiles};
 use crate::report::PipePhase;
 
 /// The checkpoint of a shard before its first record, if the pipe starts at the oldest record.
@@ -47,6 +48,13 @@ pub(crate) struct Confirmed {
     pub target: u32,
 }
 
+impl Confirmed {
+    /// Whether the target with this address and checkpoint has lost it. Another database starts where the pipe is.
+    pub(crate) fn is_lost(&self, checkpoint: Option<&Checkpoint>, target: u32) -> bool {
+        checkpoint.map_or(self.target == target, |it| *it < self.at)
+    }
+}
+
 impl StoredPosition {
     pub(crate) fn decode(key: &str, stored: &Value) -> Result<Self, Unreadable> {
         let entry: Self = decode(key, stored)?;
@@ -81,10 +89,12 @@ impl StoredPosition {
 
 /// Which records are in the files that are being written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(crate) struct Plan {
     /// Part of the name of each file.
     pub name: String,
     /// The last record of each shard.
+    #[serde(alias = "endsInside")]
     pub ends: BTreeMap<String, Checkpoint>,
     /// How the paths follow from the records. `None` in the plans of release 743f1a3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -92,17 +102,46 @@ pub(crate) struct Plan {
     /// How many user records the files have. `None` if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records: Option<usize>,
+    /// See [`crate::batch::Batch::layouts`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub layouts: Vec<Value>,
+}
+
+/// Release 743f1a3 would take an end inside a record for that of the whole record, and lose its rest. It ignores a plan without
+/// `ends`, and writes its records again.
+impl Serialize for Plan {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut stored =
+            Self::serialize(self, serde_json::value::Serializer).map_err(S::Error::custom)?;
+        if self.ends.values().any(|it| it.within.is_some())
+            && let Some(ends) = stored.as_object_mut().and_then(|it| it.remove("ends"))
+        {
+            stored["endsInside"] = ends;
+        }
+        stored.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Plan {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::deserialize(deserializer)
+    }
 }
 
 impl Plan {
     pub(crate) const PATHS: u32 = 2;
 
-    /// The origin of its files for the next worker, which has read `records` of its records again.
-    pub(crate) fn origin(&self, records: usize) -> Origin {
-        match self.paths {
+    /// Its files for the next worker, which has read `records` of its records again.
+    pub(crate) fn files(&self, records: usize) -> PlannedFiles {
+        let origin = match self.paths {
             Some(_) if self.records.is_some_and(|planned| planned <= records) => Origin::Resumed,
             Some(_) => Origin::ResumedInPart,
             None => Origin::ResumedFromOldPaths,
+        };
+        PlannedFiles {
+            name: self.name.clone(),
+            origin,
+            layouts: self.layouts.clone(),
         }
     }
 }
@@ -126,6 +165,9 @@ pub(crate) struct ShareReport {
     pub batches_percent: u32,
     /// See `Load::fill_percent`.
     pub fill_percent: Option<usize>,
+    /// See `LetterClock::written_until`. `None` before the first replay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub letters_until: Option<i64>,
 }
 
 /// The object that a pipe's entries belong to. It is not in the lease, because release 743f1a3 cannot take a lease with more
@@ -182,7 +224,7 @@ pub(crate) struct ReplayOrder {
     pub until: i64,
     /// Random. The progress of the replay is stored under it.
     pub id: u64,
-    /// Counts how often the replay was continued after an error.
+    /// Counts how often the replay was continued after an error, or after the target had lost its rows.
     pub attempt: u32,
     /// Whether a dead letter may replace a newer row or document with its key.
     pub overwrites: bool,
@@ -257,6 +299,7 @@ mod tests {
     const PLAN: &str =
         r#"{"ends":{"shardId-000000000001":"4959"},"name":"20260131T120000Z-0000abcd"}"#;
     const PLAN_WITH_PATHS: &str = r#"{"ends":{"shardId-000000000001":"4959.2.0"},"name":"20260131T120000Z-0000abcd","paths":2,"records":7}"#;
+    const PLAN_INSIDE: &str = r#"{"endsInside":{"shardId-000000000001":"4959.2.0"},"layouts":[{"prefix":""}],"name":"20260131T120000Z-0000abcd","paths":2,"records":7}"#;
     const WINDOW: &str = r#"{"position":"4959","start":1766000000000,"state":{"sum":3}}"#;
     const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
     const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
@@ -293,12 +336,21 @@ mod tests {
         assert_versioned::<StoredPosition>(POSITION);
         assert_versioned::<StoredPosition>(POSITION_WITH_MARKS);
         assert_versioned::<Plan>(PLAN);
-        assert_versioned::<Plan>(PLAN_WITH_PATHS);
+        assert_versioned::<Plan>(PLAN_INSIDE);
+        let ends = |golden| {
+            decode::<Plan>("entry", &parsed(golden))
+                .expect("version 1")
+                .ends
+        };
+        assert_eq!(ends(PLAN_WITH_PATHS), ends(PLAN_INSIDE));
         assert_versioned::<ShardWindow>(WINDOW);
         assert_versioned::<StoredPipeHealth>(HEALTH);
         assert_versioned::<ReplayOrder>(REPLAY);
         assert_versioned::<Layout>(LAYOUT);
         assert_versioned::<ShareReport>(SHARE);
+        assert_versioned::<ShareReport>(
+            &SHARE.replace(r#""perMinute""#, r#""lettersUntil":7,"perMinute""#),
+        );
         assert_versioned::<PipeOrigin>(ORIGIN);
         assert_versioned::<Identity>(IDENTITY);
         let builder = PositionBuilder {

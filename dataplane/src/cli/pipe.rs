@@ -18,15 +18,20 @@ use anabranch_pipes::{
     replay_to_pipe, start_of_replay,
 };
 use anabranch_process::{LogFormat, LogOptions, logging};
-use anabranch_status::shapes::PipeList;
+use anabranch_status::shapes::{Pipe as ListedPipe, PipeList};
 use anabranch_wire::Timestamp;
-use anabranch_wire::pipe_state::{UpdatePipeInput, UpdatePipeOutput};
+use anabranch_wire::pipe_state::{PAUSED_STATE, UpdatePipeInput, UpdatePipeOutput};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::pipes::{LocalFunctions, LocalWorker, follow_health};
+use crate::pipes::{LocalFunctions, LocalWorker, follow_health, new_worker_id};
+
+/// How long `pipe move --to latest` waits for the workers to stop the pipe.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Send the records of a stream to a function, a database or another target
 ///
@@ -288,7 +293,12 @@ async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
     let names: Vec<_> = pipes.iter().map(|pipe| pipe.name.as_str()).collect();
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let opening = environment(&pipes, &args.client, args.runtime_api, (&tasks, &stop));
-    let worker = LocalWorker::start(&names.join(","), opening.await?, &tasks, &stop);
+    let worker = LocalWorker::start(
+        (&names.join(","), new_worker_id()),
+        opening.await?,
+        &tasks,
+        &stop,
+    );
     let configure = |pipe| Arc::new(ConfiguredPipe::new(pipe, &secrets));
     worker.replace(pipes.into_iter().map(configure).collect());
     let reports = Arc::clone(&worker.reports);
@@ -351,12 +361,14 @@ async fn set_paused(args: &ControlArgs, is_paused: bool) -> Result<Outcome, Fail
     send(args, &update, done).await
 }
 
-async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
+async fn listed(args: &ControlArgs) -> Result<Option<ListedPipe>, Failure> {
     let kinesis = args.client.connect()?;
     let listed: PipeList = kinesis.call(Operation::LIST_PIPES, &json!({})).await?;
-    let mut pipes = listed.pipes.into_iter();
-    let pipe = pipes.find(|it| it.pipe_name == args.pipe);
-    let Some(record) = pipe.and_then(|pipe| pipe.blocked) else {
+    Ok((listed.pipes.into_iter()).find(|it| it.pipe_name == args.pipe))
+}
+
+async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
+    let Some(record) = listed(args).await?.and_then(|pipe| pipe.blocked) else {
         let text = format!("{} is not blocked by a record", args.pipe);
         return Err(Failure::Other(anyhow::anyhow!(text)));
     };
@@ -369,6 +381,7 @@ async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
 }
 
 async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
+    let has_paused = args.to == Position::Latest && pause_for_move(&args.control).await?;
     let start = match start(args.to) {
         latest if latest == "Latest" => rfc3339(timestamp(SystemTime::now())),
         start => start,
@@ -376,9 +389,34 @@ async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
     let done = format!("resumes at {start}");
     let update = UpdatePipeInput {
         start: Some(start),
+        is_paused: has_paused.then_some(false),
         ..update_of(&args.control)
     };
     send(&args.control, &update, &done).await
+}
+
+/// A running pipe would deliver records behind the new position until it notices the move, and then again. Returns whether this
+/// has paused it.
+async fn pause_for_move(args: &ControlArgs) -> Result<bool, Failure> {
+    // The user may lack the permission to list pipes.
+    let pipe = listed(args).await.ok().flatten();
+    if pipe.is_none_or(|it| it.is_paused || it.has_lost_worker) {
+        return Ok(false);
+    }
+    let update = UpdatePipeInput {
+        is_paused: Some(true),
+        ..update_of(args)
+    };
+    let kinesis = args.client.connect()?;
+    let UpdatePipeOutput {} = kinesis.call(Operation::UPDATE_PIPE, &update).await?;
+    print_message(&format!("{} is paused until it has moved", args.pipe));
+    let deadline = Instant::now() + PAUSE_TIMEOUT;
+    // `is_paused` says only that it was asked to.
+    let runs = |it: ListedPipe| it.state != PAUSED_STATE && !it.has_lost_worker;
+    while Instant::now() < deadline && listed(args).await.ok().flatten().is_none_or(runs) {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(true)
 }
 
 fn update_of(args: &ControlArgs) -> UpdatePipeInput {
@@ -443,13 +481,20 @@ fn print_incomplete(count: u64) {
 
 async fn replay_failures(args: ReplayArgs) -> Result<Outcome, Failure> {
     let kinesis = Arc::new(args.client.connect()?);
-    let started = rfc3339(timestamp(SystemTime::now()));
-    let replayed = replay(&kinesis, &args.stream.unwrap_or_default(), args.from).await;
+    let from = match args.from {
+        Position::Latest => Position::Time(timestamp(SystemTime::now())),
+        from => from.resolve(SystemTime::now()),
+    };
+    let replayed = replay(&kinesis, &args.stream.unwrap_or_default(), &from).await;
     let replayed = replayed.map_err(|error| Failure::Other(anyhow::Error::msg(error)))?;
     let records = group_digits(replayed.records as u64);
+    let next = match replayed.until.map_or(from, Position::Time) {
+        Position::TrimHorizon => start_of_replay(0),
+        position => start(position),
+    };
     // A closed output must not turn a partial replay into a success.
     let _ = print_line(&format!(
-        "{records} records are in their streams again; next time, use --from {started}"
+        "{records} records are in their streams again; next time, use --from {next}"
     ));
     if replayed.incomplete > 0 {
         print_incomplete(replayed.incomplete as u64);

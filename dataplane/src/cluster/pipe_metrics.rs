@@ -62,7 +62,7 @@ impl PipeMetrics {
         Ok(metrics)
     }
 
-    /// Takes over what the pipes of this worker report. Only the owner of a pipe says whether it is ready.
+    /// Takes over what the pipes of this worker report. A member does not say whether its pipe is ready.
     fn update(&self, reports: &Reports) {
         self.ready.reset();
         self.sent.reset();
@@ -70,12 +70,14 @@ impl PipeMetrics {
         self.unmapped.reset();
         self.expired.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = reports.values().filter(|it| it.role() != PipeRole::None);
+        let running = reports
+            .values()
+            .filter(|it| matches!(it.role(), PipeRole::Owner | PipeRole::Member));
         self.pipes
             .set(i64::try_from(running.count()).unwrap_or(i64::MAX));
         for (pipe, report) in &*reports {
             let (labels, health) = (&[pipe.as_str()], report.health());
-            if report.is_owner() {
+            if report.speaks_for_pipe() {
                 let ready = self.ready.with_label_values(labels);
                 ready.set(i64::from(health.is_ready()));
             }

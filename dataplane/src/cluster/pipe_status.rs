@@ -52,7 +52,7 @@ impl StatusWriter {
                 let report = report
                     .unwrap_or_else(PoisonError::into_inner)
                     .get(&name)
-                    .filter(|it| it.is_owner())
+                    .filter(|it| it.speaks_for_pipe())
                     .cloned();
                 if let Err(error) = self.write(&object, report, &mut scalers).await {
                     warn!(

@@ -1,13 +1,13 @@
 //! Runs the pipes in the catalog of a single server, and follows its changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 use anabranch_catalog::pipes::{LocalPipeCatalog, PipeCatalog, PipeObject};
 use anabranch_client::Kinesis;
 use anabranch_crds::Secrets;
-use anabranch_pipes::{ConfiguredPipe, PipePhase};
+use anabranch_pipes::{ConfiguredPipe, PipePhase, PipeRole};
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -20,6 +20,9 @@ use crate::pipes::{DeletedPipes, LocalFunctions, LocalWorker, follow_health};
 
 /// The pause before a pipe that cannot start is tried again.
 const BACKOFF: Duration = Duration::from_secs(3);
+/// The group and the ID of the server's worker. A data directory has one server, so after a crash the next one takes the leases at
+/// once.
+const WORKER: &str = "standalone";
 
 pub(super) struct PipeRunner {
     pub(super) catalog: Arc<LocalPipeCatalog>,
@@ -57,19 +60,20 @@ impl PipeRunner {
         let updating = async {
             let mut reported = BTreeMap::new();
             loop {
-                if reported.is_empty() {
-                    let _ = changes.changed().await;
-                } else {
-                    let _ = timeout(BACKOFF, changes.changed()).await;
-                }
-                let current = Arc::clone(&changes.borrow_and_update());
-                let problems = self.update(&current.0, &current.1).await;
-                for (pipe, problem) in &problems {
-                    if reported.get(pipe) != Some(problem) {
-                        warn!(pipe, problem, "pipe cannot start");
+                let is_changed = timeout(BACKOFF, changes.changed()).await.is_ok();
+                if is_changed || !reported.is_empty() {
+                    let current = Arc::clone(&changes.borrow_and_update());
+                    let problems = self.update(&current.0, &current.1).await;
+                    for (pipe, problem) in &problems {
+                        if reported.get(pipe) != Some(problem) {
+                            warn!(pipe, problem, "pipe cannot start");
+                        }
                     }
+                    reported = problems;
                 }
-                reported.clone_from(&problems);
+                let worker = self.worker.as_ref();
+                let mut problems = worker.map(|(it, _)| waiting(it)).unwrap_or_default();
+                problems.extend(reported.clone());
                 catalog.set_problems(problems).await;
             }
         };
@@ -124,7 +128,12 @@ impl PipeRunner {
 
     fn start_worker(&mut self) -> anyhow::Result<()> {
         let environment = self.functions.environment(&self.kinesis)?;
-        let worker = LocalWorker::start("standalone", environment, &self.tasks, &self.stop);
+        let worker = LocalWorker::start(
+            (WORKER, WORKER.to_owned()),
+            environment,
+            &self.tasks,
+            &self.stop,
+        );
         let reports = || Arc::clone(&worker.reports);
         let update = pipe_metrics::register(&self.registry, reports())?;
         self.update_metrics.get_or_init(|| update);
@@ -147,6 +156,20 @@ impl PipeRunner {
         self.worker = Some((worker, sender));
         Ok(())
     }
+}
+
+/// Why pipes wait for a worker with other manifests, by name.
+fn waiting(worker: &LocalWorker) -> BTreeMap<String, String> {
+    let reports = worker
+        .reports
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    let waiting = reports
+        .iter()
+        .filter(|(_, it)| it.role() == PipeRole::Waiting);
+    waiting
+        .map(|(name, it)| (name.clone(), it.health().state))
+        .collect()
 }
 
 /// `None` for the pipe of a file, which takes the next port. With 0, the system chooses one.

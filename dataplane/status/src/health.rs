@@ -6,7 +6,6 @@ use anabranch_catalog::RecoveryNeeded;
 use anabranch_catalog::autoscaler::ScalingReport;
 use anabranch_domain::catalog::StreamStatus;
 
-use crate::pipes::NO_WORKER;
 use crate::shapes::{
     Consumer, ConsumerKind, Health, Level, Pipe, Problem, Rates, Screen, ShardStatus,
 };
@@ -181,9 +180,9 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
             format!("Pipe {name} is blocked by a record that its target rejects."),
             "Correct the target or the function, or skip the record.",
         )
-    } else if pipe.state == NO_WORKER {
+    } else if pipe.has_lost_worker {
         (
-            format!("Pipe {name}: {NO_WORKER}."),
+            format!("Pipe {name}: {}.", pipe.state),
             "Start a worker, or delete the pipe with `anabranch pipe delete`.",
         )
     } else {

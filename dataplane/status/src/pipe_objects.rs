@@ -20,6 +20,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             level: Level::Warning,
             state: STARTING.to_owned(),
             is_paused: false,
+            has_lost_worker: false,
             lag: None,
             rate: None,
             last_error: None,

@@ -1,12 +1,12 @@
 //! Reads what the workers store about pipes. Pure.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::Timestamp;
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, PAUSED, PipeEntries, PipeLease, STARTING, StoredPipeHealth, WORKERS,
+    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
@@ -15,17 +15,20 @@ use crate::shapes::{Consumer, ConsumerKind, Level, Pipe};
 
 /// A worker that has not shown for this time that it runs has crashed. Workers do so every 3 s, by their own clocks.
 const LOST_AFTER: Duration = Duration::from_secs(20);
+/// After this time, a worker has missed a report.
+const LATE_AFTER: Duration = Duration::from_secs(5);
 /// The state of a pipe whose lease no running worker has.
-pub(crate) const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
+const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 
 /// The pipes in `entries`, which has those with the prefixes `health/`, `lease/`, `paused/` and `worker/`.
 pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec<Pipe> {
     let workers = entries.iter().filter_map(|(key, last_seen)| {
         let (_, worker) = key.strip_prefix(WORKERS)?.split_once('/')?;
         let last_seen = Timestamp::from_millis(last_seen.as_u64()?);
-        (now.saturating_since(last_seen) < LOST_AFTER).then_some(worker)
+        let silence = now.saturating_since(last_seen);
+        (silence < LOST_AFTER).then_some((worker, silence))
     });
-    let workers: HashSet<&str> = workers.collect();
+    let silences: HashMap<&str, Duration> = workers.collect();
     let stored = entries.iter().filter_map(|(key, value)| {
         let name = key.strip_prefix(HEALTH)?;
         Some((
@@ -43,37 +46,31 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             .as_ref()
             .ok()
             .and_then(|lease| lease.as_ref()?.owner.as_deref());
-        let has_worker = owner.is_some_and(|owner| workers.contains(owner));
-        let is_paused = entries.contains_key(&format!("{PAUSED}{name}"));
+        let silence = owner.and_then(|owner| silences.get(owner));
+        // A manifest with `paused` leaves no other trace.
+        let is_paused = entries.contains_key(&format!("{PAUSED}{name}"))
+            || (silence.is_some() && health.state == PAUSED_STATE);
         let lag = lags.iter().find(|it| {
             let stream = it.stream.as_ref();
             it.kind == Kind::Pipe
                 && it.consumer == name
                 && stream.is_some_and(|stream| stream.as_str() == health.stream)
         });
-        let (level, state) = if let Err(error) = &lease {
-            (Level::Error, error.to_string())
-        } else if has_worker {
-            let level = if health.is_ready {
-                Level::Ok
-            } else if health.state.starts_with(STARTING) {
-                Level::Warning
-            } else {
-                Level::Error
-            };
-            (level, health.state)
-        } else {
-            (Level::Warning, NO_WORKER.to_owned())
+        let (level, state) = match (&lease, silence) {
+            (Err(error), _) => (Level::Error, error.to_string()),
+            (Ok(_), Some(silence)) => reported(&health, *silence),
+            (Ok(_), None) => (Level::Warning, NO_WORKER.to_owned()),
         };
         Pipe {
             pipe_name: name.to_owned(),
             stream_name: health.stream,
             target: health.target,
             level,
-            is_paused: is_paused || state == "paused",
+            is_paused,
+            has_lost_worker: lease.is_ok() && silence.is_none(),
             state,
             lag: lag.and_then(ConsumerLag::total).map(shape),
-            rate: health.rate,
+            rate: health.rate.filter(|_| silence.is_some()),
             last_error: health.last_error,
             blocked: health.blocked,
             unmapped: health.unmapped,
@@ -82,12 +79,29 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
     pipes.collect()
 }
 
+/// The level and the state of a pipe whose worker has been silent for this time.
+fn reported(health: &StoredPipeHealth, silence: Duration) -> (Level, String) {
+    let level = if health.is_ready {
+        Level::Ok
+    } else if health.is_starting {
+        Level::Warning
+    } else {
+        Level::Error
+    };
+    if silence < LATE_AFTER {
+        return (level, health.state.clone());
+    }
+    let (seconds, state) = (silence.as_secs(), &health.state);
+    let state = format!("its worker last reported {seconds} s ago: {state}");
+    (level.max(Level::Warning), state)
+}
+
 /// A position names the worker that stored it, also after that worker has stopped.
 pub(crate) fn forget_stopped_workers(consumers: &mut [Consumer], pipes: &[Pipe]) {
     let is_stopped = |name: &str| {
         pipes
             .iter()
-            .any(|it| it.pipe_name == name && it.state == NO_WORKER)
+            .any(|it| it.pipe_name == name && it.has_lost_worker)
     };
     for consumer in consumers {
         if consumer.kind == ConsumerKind::Pipe && is_stopped(&consumer.consumer_name) {
@@ -104,6 +118,7 @@ fn unreadable(error: &Unreadable) -> StoredPipeHealth {
         stream: String::new(),
         target: String::new(),
         is_ready: false,
+        is_starting: false,
         state: error.to_string(),
         rate: None,
         last_error: None,
@@ -121,13 +136,14 @@ mod tests {
     #[test]
     fn a_pipe_without_a_worker_is_a_problem() {
         let health = |is_ready: bool, state: &str| {
-            json!({ "stream": "s", "target": "s3", "isReady": is_ready, "state": state,
+            json!({ "stream": "s", "target": "s3", "isReady": is_ready, "state": state, "isStarting": state == "starting",
                     "rate": null, "lastError": null, "blocked": null })
         };
         let lease = |owner: Option<&str>| json!({ "owner": owner, "epoch": 1, "from": "Latest", "start": "x" });
         let now = Timestamp::from_secs(1_000);
         let entries = PipeEntries::from([
-            ("worker/g/w".to_owned(), json!(990_000)),
+            ("worker/g/w".to_owned(), json!(997_000)),
+            ("worker/g/late".to_owned(), json!(993_000)),
             ("worker/g/crashed".to_owned(), json!(900_000)),
             ("health/a".to_owned(), health(true, "running")),
             ("lease/a".to_owned(), lease(Some("w"))),
@@ -140,6 +156,8 @@ mod tests {
             ("lease/d".to_owned(), lease(Some("crashed"))),
             ("health/e".to_owned(), health(false, "starting")),
             ("lease/e".to_owned(), lease(Some("w"))),
+            ("health/f".to_owned(), health(true, "running")),
+            ("lease/f".to_owned(), lease(Some("late"))),
         ]);
         let pipes = pipes(&entries, &[], now);
         let states = pipes.iter().map(|it| (it.level, it.is_paused));
@@ -149,7 +167,9 @@ mod tests {
             (Level::Warning, false),
             (Level::Warning, false),
             (Level::Warning, false),
+            (Level::Warning, false),
         ];
+        assert_eq!(pipes[5].state, "its worker last reported 7 s ago: running");
         assert_eq!(states.collect::<Vec<_>>(), expected);
     }
 }

@@ -224,6 +224,9 @@ pub struct Pipe {
     /// One sentence.
     pub state: String,
     pub is_paused: bool,
+    /// Whether the pipe has run, and no running worker has its lease now.
+    #[serde(default)]
+    pub has_lost_worker: bool,
     pub lag: Option<Lag>,
     /// Such as `1200/s`.
     pub rate: Option<String>,

@@ -99,6 +99,9 @@ pub struct StoredPipeHealth {
     /// Such as `postgresql`.
     pub target: String,
     pub is_ready: bool,
+    /// Not all shards are read yet, and nothing has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_starting: bool,
     /// One sentence.
     pub state: String,
     /// Such as `1200/s`.
@@ -112,8 +115,10 @@ pub struct StoredPipeHealth {
     pub unmapped: Option<String>,
 }
 
-/// What [`StoredPipeHealth::state`] begins with until all shards of a pipe are read.
+/// The [`StoredPipeHealth::state`] of a pipe until all its shards are read.
 pub const STARTING: &str = "starting";
+/// That of a pipe whose workers have stopped for a pause. Release 743f1a3 has no other sign of it.
+pub const PAUSED_STATE: &str = "paused";
 
 /// Replaces the error of a target, which can quote a record.
 const HIDDEN_ERROR: &str = "(`anabranch status` shows the error to those who may read the records)";

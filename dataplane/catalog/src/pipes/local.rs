@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use anabranch_crds::{Manifests, Pipe, Secrets};
-use anabranch_process::Entropy;
+use anabranch_process::{Clock as _, Entropy, SystemClock};
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
 use bytes::Bytes;
@@ -150,8 +150,12 @@ impl PipeCatalog for LocalPipeCatalog {
     fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
         let (entropy, first_port) = (Arc::clone(&self.entropy), self.first_port);
         self.change(move |objects| {
-            let random = &|| entropy.random_u128();
-            objects.apply(&pipes, secrets, &Fresh { random, first_port })
+            let fresh = Fresh {
+                random: &|| entropy.random_u128(),
+                now: SystemClock.now().as_millis().cast_signed(),
+                first_port,
+            };
+            objects.apply(&pipes, secrets, &fresh)
         })
     }
 
@@ -179,7 +183,7 @@ fn write_set(before: &Objects, after: &Objects) -> WriteSet {
             && let Ok(stored) = stored.as_ref()
             && let Ok(manifest) = &stored.manifest
         {
-            let bytes = encode_pipe(&stored.uid, stored.generation, manifest);
+            let bytes = encode_pipe(stored, manifest);
             set.put(Family::Catalog, pipe_key(name), bytes);
         }
     }

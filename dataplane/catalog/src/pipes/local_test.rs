@@ -55,11 +55,13 @@ fn first(catalog: &LocalPipeCatalog) -> Result<DesiredPipe, String> {
 
 #[test]
 fn pipes_and_secrets_have_golden_bytes() {
-    let stored = decode_pipe(PIPE.as_bytes()).expect("format 1");
-    let manifest = stored.manifest.expect("valid");
-    let written = encode_pipe(&stored.uid, stored.generation, &manifest);
-    let parsed = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).expect("JSON");
-    assert_eq!(parsed(&written), parsed(PIPE.as_bytes()));
+    let with_time = PIPE.replace(r#""manifest""#, r#""latestAt":1766000000000,"manifest""#);
+    for golden in [PIPE, &with_time] {
+        let stored = decode_pipe(golden.as_bytes()).expect("format 1");
+        let written = encode_pipe(&stored, stored.manifest.as_ref().expect("valid"));
+        let parsed = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).expect("JSON");
+        assert_eq!(parsed(&written), parsed(golden.as_bytes()));
+    }
     let entries = decode_secret(SECRET.as_bytes()).expect("format 1");
     assert_eq!(encode_secret(&entries), SECRET.as_bytes());
 }

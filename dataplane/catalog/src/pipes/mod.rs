@@ -1,7 +1,7 @@
 //! The pipes of an installation: in the store of a single server, or as `Pipe` objects. It has their manifests, not their
 //! positions.
 //!
-//! A pipe can read files and environment variables where it runs. So whoever calls [`PipeCatalog::apply`] has to authorize its
+//! A pipe can read files and environment variables where it runs. So the caller of [`PipeCatalog::apply`] has to authorize its
 //! author first (ADR 24).
 
 pub mod api;

@@ -31,6 +31,8 @@ pub(super) struct Objects {
 /// What a new pipe gets from outside.
 pub(super) struct Fresh<'a> {
     pub random: &'a dyn Fn() -> u128,
+    /// Milliseconds since 1970.
+    pub now: i64,
     /// The lowest port for a Runtime API. `None`: the system chooses one at each start.
     pub first_port: Option<u16>,
 }
@@ -59,6 +61,9 @@ impl Objects {
         };
         let mut object = PipeObject::new(manifest.clone(), Some(stored.uid.clone()));
         object.generation = Some(stored.generation);
+        if let Ok(desired) = &mut object.desired {
+            desired.latest_at = stored.latest_at;
+        }
         let secrets = object.desired.iter().flat_map(DesiredPipe::secret_names);
         let mut errors = secrets.filter_map(|it| Some((it, self.secrets.get(it)?.as_ref().err()?)));
         let error = errors.next().map(|(secret, error)| {
@@ -160,6 +165,8 @@ impl Objects {
         let stored = StoredPipe {
             uid: before.map_or_else(new_uid, |it| it.uid.clone()),
             generation: before.map_or(0, |it| it.generation) + i64::from(!has_same_spec),
+            latest_at: (desired.from == "Latest")
+                .then(|| before.and_then(|it| it.latest_at).unwrap_or(fresh.now)),
             manifest: Ok(pipe),
         };
         self.pipes.insert(name.to_owned(), Arc::new(Ok(stored)));

@@ -19,25 +19,35 @@ pub(super) type Unreadable = String;
 pub(super) struct StoredPipe {
     pub uid: String,
     pub generation: i64,
+    /// When `from` became `Latest`, in milliseconds since 1970.
+    pub latest_at: Option<i64>,
     /// An error leaves the UID, so that a corrected manifest keeps the position.
     pub manifest: Result<Pipe, Unreadable>,
 }
 
-pub(super) fn encode_pipe(uid: &str, generation: i64, manifest: &Pipe) -> Vec<u8> {
-    encode(&json!({ "generation": generation, "manifest": manifest, "uid": uid }))
+pub(super) fn encode_pipe(stored: &StoredPipe, manifest: &Pipe) -> Vec<u8> {
+    let mut object =
+        json!({ "generation": stored.generation, "manifest": manifest, "uid": stored.uid });
+    if let Some(time) = stored.latest_at {
+        object["latestAt"] = time.into();
+    }
+    encode(&object)
 }
 
 pub(super) fn decode_pipe(bytes: &[u8]) -> Result<StoredPipe, Unreadable> {
     #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
     struct Members {
         uid: String,
         generation: i64,
+        latest_at: Option<i64>,
         manifest: Value,
     }
     let members: Members = decode(bytes)?;
     Ok(StoredPipe {
         uid: members.uid,
         generation: members.generation,
+        latest_at: members.latest_at,
         manifest: parse_pipe(&members.manifest),
     })
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use anabranch_crds::pipe::{HttpHeader, TargetTls};
+use anabranch_domain::with_causes;
 use bytes::Bytes;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use reqwest::redirect::Policy;
@@ -11,7 +12,7 @@ use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
 use rustls::ClientConfig;
 
 use super::{AwsSigner, Connector, connection_failure, wrong};
-use crate::targets::{DeliveryError, Rejection, describe, shorten};
+use crate::targets::{DeliveryError, Rejection, shorten};
 
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The rest of a response is not read. A bulk response for 10,000 rejected documents fits.
@@ -100,7 +101,7 @@ pub(super) fn client_builder(tls: ClientConfig) -> ClientBuilder {
 }
 
 pub(super) fn build(builder: ClientBuilder) -> Result<Client, DeliveryError> {
-    builder.build().map_err(|error| wrong(describe(&error)))
+    builder.build().map_err(|error| wrong(with_causes(&error)))
 }
 
 /// Trims the value, because a Secret that was made from a file often ends with a line feed.
@@ -142,6 +143,18 @@ impl HttpEndpoint {
     /// Scheme, host and port.
     pub(crate) fn origin(&self) -> String {
         self.url.origin().ascii_serialization()
+    }
+
+    /// Returns the response, whatever its status.
+    pub(crate) async fn get(&self, timeout: Duration) -> Result<HttpResponse, DeliveryError> {
+        let mut headers = self.headers.clone();
+        if let Some(signer) = &self.signer {
+            let url = self.url.as_str();
+            signer
+                .sign(&Method::GET, url, &mut headers, &Bytes::new())
+                .await?;
+        }
+        exchange(self.client.get(self.url.clone()).headers(headers), timeout).await
     }
 
     /// Returns the response, whatever its status. The headers of the manifest replace those in `headers`.
@@ -222,7 +235,7 @@ pub(super) async fn exchange(
 fn failure(error: reqwest::Error) -> DeliveryError {
     let origin = error.url().map(|url| url.origin().ascii_serialization());
     let error = error.without_url();
-    let message = describe(&error);
+    let message = with_causes(&error);
     connection_failure(
         &error,
         match origin {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::pipe::IcebergTarget;
+use anabranch_domain::with_causes;
 use async_trait::async_trait;
 use iceberg::io::{S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN};
 use iceberg::{Error, ErrorKind};
@@ -20,7 +21,7 @@ use super::renewing::Renewing;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
 use super::{AwsSigner, Connector, S3Stores, connection_failure, wrong};
-use crate::targets::{DeliveryError, describe, shorten};
+use crate::targets::{DeliveryError, shorten};
 
 /// The header that asks the catalog for the keys of the store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
@@ -73,7 +74,7 @@ impl Connector<'_> {
             .redirect(iceberg_http::redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT);
-        let client = client.build().map_err(|error| wrong(describe(&error)))?;
+        let client = client.build().map_err(|error| wrong(with_causes(&error)))?;
         let mut builder = RestCatalogBuilder::default().with_client(client);
         let token = CatalogToken(Arc::new(Renewing::new()));
         let is = |name: &str, value: &str| {
@@ -221,7 +222,7 @@ impl OAuthSession {
         );
         let url = self.property("oauth2-server-uri").unwrap_or(&default);
         let response = self.client.post_form(url, &headers, &form).await;
-        let response = response.map_err(|error| connection_failure(&error, describe(&error)))?;
+        let response = response.map_err(|error| connection_failure(&error, with_causes(&error)))?;
         let status = response.status();
         if !status.is_success() {
             let message = format!("no OAuth token: {status}: {}", shorten(response.body()));

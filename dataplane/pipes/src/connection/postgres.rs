@@ -8,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anabranch_crds::pipe::{SecretKey, TargetTls};
+use anabranch_domain::with_causes;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tokio_postgres::config::SslMode as Negotiation;
@@ -19,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::postgres_url::{PostgresUrl, SslMode};
 use super::tls::TlsMaterial;
 use super::{Connector, connection_failure, wrong};
-use crate::targets::{DeliveryError, describe};
+use crate::targets::DeliveryError;
 
 /// For the handshake and the authentication, on top of `connect_timeout` for each host.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,7 +60,7 @@ impl Connector<'_> {
         if let Some(key) = password {
             url.config.password(self.secret(key)?);
         }
-        // Whoever sets `tls` does not expect plain text.
+        // A user who sets `tls` does not expect plain text.
         if tls.is_some() && matches!(url.ssl_mode, SslMode::Allow | SslMode::Prefer) {
             url.ssl_mode = SslMode::VerifyFull;
         }
@@ -194,7 +195,7 @@ pub(crate) fn is_row_error(error: &Error) -> bool {
 /// Classifies an error that is not about a row.
 pub(crate) fn postgres_failure(error: &Error) -> DeliveryError {
     let Some(reason) = error.as_db_error() else {
-        let message = describe(error);
+        let message = with_causes(error);
         // The kinds of tokio-postgres are private.
         if message.contains("does not support TLS") || message.contains("invalid configuration") {
             return wrong(format!("{message}: check the URL and the password"));

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use anabranch_domain::with_causes;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use tokio_postgres::Config;
@@ -11,7 +12,7 @@ use tokio_postgres::config::ChannelBinding;
 
 use super::tls::{TlsMaterial, Verification};
 use super::wrong;
-use crate::targets::{DeliveryError, describe};
+use crate::targets::DeliveryError;
 
 const CONNECTIONS_DEFAULT: usize = 4;
 const CONNECTIONS_MAX: usize = 64;
@@ -138,7 +139,7 @@ impl PostgresUrl {
 
 fn with_defaults(url: &str) -> Result<Config, DeliveryError> {
     let config = url.trim_end_matches('?').parse::<Config>();
-    let mut config = config.map_err(|error| wrong(format!("url: {}", describe(&error))))?;
+    let mut config = config.map_err(|error| wrong(format!("url: {}", with_causes(&error))))?;
     if config.get_connect_timeout().is_none() {
         config.connect_timeout(CONNECT_TIMEOUT);
     }

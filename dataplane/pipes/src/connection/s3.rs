@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anabranch_client::Credentials;
 use anabranch_crds::pipe::S3Location;
+use anabranch_domain::with_causes;
 use async_trait::async_trait;
 use iceberg::io::{
     CLIENT_REGION, S3_ACCESS_KEY_ID, S3_ENDPOINT, S3_REGION, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN,
@@ -22,7 +23,7 @@ use tokio::time::timeout;
 
 use super::http::{CHECK_CLOCK, build, client_builder};
 use super::{AwsCredentials, Connector, cause, connection_failure, wrong};
-use crate::targets::{DeliveryError, describe, shorten};
+use crate::targets::{DeliveryError, shorten};
 
 /// How long the response to a request without a body may take.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -135,7 +136,7 @@ fn store(
             .with_endpoint(url.as_str().trim_end_matches('/'))
             .with_allow_http(true);
     }
-    builder.build().map_err(|error| wrong(describe(&error)))
+    builder.build().map_err(|error| wrong(with_causes(&error)))
 }
 
 /// No error of a store is about a record.
@@ -143,7 +144,7 @@ pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
     if let Some(own) = cause::<DeliveryError>(error) {
         return own.clone();
     }
-    let message = describe(error);
+    let message = with_causes(error);
     let hint = match (error, cause::<Refusal>(error)) {
         (
             object_store::Error::PermissionDenied { .. }

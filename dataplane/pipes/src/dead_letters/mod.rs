@@ -1,6 +1,7 @@
 //! Where records go that a pipe gives up: a stream or a bucket.
 
 mod bucket;
+mod clock;
 mod format;
 mod stream;
 
@@ -11,8 +12,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 
+pub(crate) use clock::LetterClock;
 pub(crate) use format::{DeadLetter, Failure, Stage};
-pub(crate) use stream::read_stream;
+pub(crate) use stream::{Arrived, read_stream};
 
 use crate::batch::Batch;
 use crate::configured::ConfiguredPipe;

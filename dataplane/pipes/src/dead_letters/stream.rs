@@ -10,7 +10,7 @@ use anabranch_client::{Kinesis, Position, ReadOptions, StreamEvent, StreamReader
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record};
 use anabranch_wire::{Action, Blob, Text, Timestamp};
 use async_trait::async_trait;
-use futures_util::stream::{once, try_unfold};
+use futures_util::stream::{BoxStream, once, try_unfold};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::format::{DeadLetter, Failure, Reader, encode};
@@ -21,8 +21,9 @@ use crate::targets::DeliveryError;
 /// The largest record that every stream takes, less its partition key.
 const RECORD_BYTES_MAX: usize = (1 << 20) - 256;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How far the clock of the server may be behind that of a worker, in milliseconds.
-const CLOCK_MARGIN: i64 = 60_000;
+/// How much earlier than asked for a read begins, in milliseconds: for the first fragments of a dead letter, and for a server whose
+/// clock is behind that of a worker.
+const MARGIN: i64 = 15 * 60_000;
 
 #[derive(Debug)]
 pub(super) struct FailureStream {
@@ -58,19 +59,34 @@ impl DeadLetters for FailureStream {
     }
 
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters {
-        let from = match time.start.saturating_sub(CLOCK_MARGIN) {
-            ..=0 => Position::TrimHorizon,
-            millis => Position::Time(Timestamp(millis)),
-        };
-        let pipe = pipe.to_owned();
+        let (pipe, from) = (pipe.to_owned(), Position::Time(Timestamp(time.start)));
         let letters = read_stream(Arc::clone(&self.kinesis), self.name.clone(), from);
         let is_wanted = move |it: &DeadLetter| ready(it.pipe == pipe && time.contains(&it.time));
-        letters.try_filter(is_wanted).boxed()
+        letters.map_ok(|it| it.letter).try_filter(is_wanted).boxed()
     }
 }
 
-/// The dead letters of all pipes in a stream, from `from` to the newest one.
-pub(crate) fn read_stream(kinesis: Arc<Kinesis>, stream: String, from: Position) -> Letters {
+/// A dead letter in a stream.
+#[derive(Debug)]
+pub(crate) struct Arrived {
+    pub letter: DeadLetter,
+    /// The arrival time of its last record, in milliseconds since 1970.
+    pub time: i64,
+    /// The sequence number of that record. Empty if fragments are missing.
+    pub number: Text,
+}
+
+/// The dead letters of all pipes in a stream, from `from` to the newest one. If `from` is a time, also some earlier ones.
+pub(crate) fn read_stream(
+    kinesis: Arc<Kinesis>,
+    stream: String,
+    from: Position,
+) -> BoxStream<'static, Result<Arrived, String>> {
+    let (from, start) = match from {
+        Position::Time(Timestamp(start @ ..=MARGIN)) => (Position::TrimHorizon, start),
+        Position::Time(Timestamp(start)) => (Position::Time(Timestamp(start - MARGIN)), start),
+        other => (other, i64::MIN),
+    };
     let opening = async move {
         let shards = list_shards(&kinesis, &stream).await;
         let shards = shards.map_err(|error| error.to_string())?;
@@ -86,6 +102,8 @@ pub(crate) fn read_stream(kinesis: Arc<Kinesis>, stream: String, from: Position)
             events: StreamReader::start(kinesis, options, &shards),
             records: VecDeque::new(),
             reader: Reader::default(),
+            start,
+            newest: i64::MIN,
         };
         Ok::<_, String>(try_unfold(reading, Reading::next))
     };
@@ -97,25 +115,58 @@ struct Reading {
     events: StreamReader,
     records: VecDeque<Record>,
     reader: Reader,
+    /// A record that has arrived before this time need not be a failure record.
+    start: i64,
+    newest: i64,
 }
 
 impl Reading {
-    async fn next(mut self) -> Result<Option<(DeadLetter, Self)>, String> {
+    async fn next(mut self) -> Result<Option<(Arrived, Self)>, String> {
         loop {
             while let Some(record) = self.records.pop_front() {
-                let letter = self.reader.read(record.data.as_ref()).map_err(|error| {
-                    let (number, stream) = (&record.sequence_number, &self.stream);
-                    format!("record {number} of {stream} is not a failure record: {error}")
-                })?;
-                if let Some(letter) = letter {
-                    return Ok(Some((letter, self)));
+                let time = record
+                    .approximate_arrival_timestamp
+                    .map_or(0, Timestamp::as_millis);
+                self.newest = self.newest.max(time);
+                let number = record.sequence_number;
+                match self.reader.read(record.data.as_ref()) {
+                    Ok(Some(letter)) => {
+                        return Ok(Some((
+                            Arrived {
+                                letter,
+                                time,
+                                number,
+                            },
+                            self,
+                        )));
+                    }
+                    Err(error) if time >= self.start => {
+                        let stream = &self.stream;
+                        return Err(format!(
+                            "record {number} of {stream} is not a failure record: {error}"
+                        ));
+                    }
+                    Ok(None) | Err(_) => {}
                 }
             }
             let event = self.events.next().await;
             match event.map_err(|error| error.to_string())? {
                 Some(StreamEvent::Records { records, .. }) => self.records.extend(records),
                 Some(StreamEvent::ShardEnded { .. }) => {}
-                None => return Ok(self.reader.next_unfinished().map(|letter| (letter, self))),
+                None => {
+                    let (time, number) = (self.newest, Text::default());
+                    let unfinished = self.reader.next_unfinished();
+                    return Ok(unfinished.map(|letter| {
+                        (
+                            Arrived {
+                                letter,
+                                time,
+                                number,
+                            },
+                            self,
+                        )
+                    }));
+                }
             }
         }
     }

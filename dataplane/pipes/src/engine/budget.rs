@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::batch::UserRecord;
 
 /// The part of the limit that is counted. The requests and files that are made of the batches take up to as much again. The
-/// rest is for the program, the encoders and the allocator.
+/// rest is for the code, the encoders and the allocator.
 const LIMIT_DIVISOR: usize = 4;
 /// However much blocked pipes hold, the pipes divide this part of the budget among them.
 const RESERVE_DIVISOR: usize = 4;

@@ -8,23 +8,20 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_client::{CallError, Kinesis, Position, StreamStart, select_shards};
+use anabranch_client::{CallError, Position, StreamStart, select_shards};
 use anabranch_domain::{SequenceNumber, Timestamp};
-use anabranch_wire::Action;
 use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease};
-use anabranch_wire::shapes::{
-    GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard, SubscribeToShardInput,
-};
+use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::decode;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use tokio::time::sleep;
-use tracing::debug;
 
 use super::pipe_task::{parse_start, stream_key};
 use super::run::{Run, Stop};
 use super::services::Services;
-use crate::state::{ORIGINS, PipeState};
+use crate::report::PipeReport;
+use crate::state::{ORIGINS, PipeState, UpdateError};
 use crate::stored::PipeOrigin;
 
 /// No record of a younger shard has expired, in seconds.
@@ -32,7 +29,9 @@ const YOUNG_SECS: u64 = 3600;
 /// Each one can receive 1 MiB.
 const SUBSCRIPTIONS_MAX: usize = 8;
 const BACKOFF: Duration = Duration::from_secs(5);
-const CONFLICTS_MAX: usize = 5;
+/// After this many failures in a row, the status has the error, and the pause is longer.
+const QUIET_FAILURES: u32 = 3;
+const BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Stores the origin of a pipe, unless it has one.
 pub(super) struct OriginTask {
@@ -41,15 +40,25 @@ pub(super) struct OriginTask {
     pub(super) lease: PipeLease,
     pub(super) state: PipeState,
     pub(super) services: Arc<dyn Services>,
+    pub(super) report: Arc<PipeReport>,
 }
 
 impl OriginTask {
     /// Runs `work` to its end, and this task meanwhile.
     pub(super) async fn beside(self, work: impl Future<Output = ()>) {
         let storing = async {
-            while let Err(error) = self.store().await {
-                debug!(pipe = self.pipe, ?error, "origin not stored, retrying");
-                sleep(BACKOFF).await;
+            let mut failures = 0_u32;
+            while let Err(Stop::Problem(problem)) = self.store().await {
+                failures = failures.saturating_add(1);
+                if failures < QUIET_FAILURES {
+                    sleep(BACKOFF).await;
+                    continue;
+                }
+                let what = format!(
+                    "records that expire before the pipe's first one are not counted yet: {problem}"
+                );
+                self.report.warning(&self.pipe, &what);
+                sleep(BACKOFF_MAX).await;
             }
             pending::<()>().await;
         };
@@ -61,8 +70,7 @@ impl OriginTask {
     }
 
     async fn store(&self) -> Result<(), Stop> {
-        let (Some(kinesis), Ok(start)) = (self.services.kinesis(), parse_start(&self.lease.start))
-        else {
+        let Ok(start) = parse_start(&self.lease.start) else {
             return Ok(());
         };
         if load(&self.state, &self.pipe, &self.stream, &self.lease)
@@ -85,7 +93,7 @@ impl OriginTask {
         let start = StreamStart::new(&self.stream, start);
         let finding = selected
             .into_iter()
-            .map(|shard| self.first(kinesis, &consumer, &start, shard));
+            .map(|shard| self.first(&consumer, &start, shard));
         let finding = stream::iter(finding.collect::<Vec<_>>()).buffer_unordered(SUBSCRIPTIONS_MAX);
         let found: Vec<_> = finding.try_collect().await?;
         let origin = PipeOrigin {
@@ -103,31 +111,19 @@ impl OriginTask {
     /// The ordinal of the pipe's first record in a shard. `None` if the shard is closed, and has none.
     async fn first(
         &self,
-        kinesis: &Kinesis,
         consumer: &str,
         start: &StreamStart,
         shard: Shard,
     ) -> Result<Option<(String, u64)>, Stop> {
-        let position = start.in_shard(kinesis, &shard.shard_id).await?;
+        let position = self.services.start_in(start, &shard.shard_id).await?;
         let is_whole = |it| is_young(it, self.services.now()) && reads_all(&position, it);
         if starting_number(&shard).is_some_and(is_whole) {
             return Ok(Some((shard.shard_id, 0)));
         }
-        // Only a subscription tells its position without a record.
-        let input = SubscribeToShardInput {
-            consumer_arn: consumer.to_owned(),
-            shard_id: shard.shard_id.clone(),
-            starting_position: position.starting_position(),
-            ..Default::default()
-        };
-        let event = kinesis.subscribe(&input).await?.next().await;
-        let event = event.map_err(|end| Stop::Problem(format!("{end:?}")))?;
-        let ordinal = match (event.records.first(), &event.continuation_sequence_number) {
-            (Some(first), _) => parse(&first.sequence_number).map(|it| it.ordinal()),
-            (None, number) => {
-                (number.as_ref().and_then(|it| parse(it))).map(|it| it.ordinal_after())
-            }
-        };
+        let ordinal = self
+            .services
+            .ordinal_at(consumer, &shard.shard_id, &position);
+        let ordinal = ordinal.await?;
         Ok(ordinal.map(|it| (shard.shard_id, it)))
     }
 }
@@ -171,19 +167,17 @@ impl Expiry {
     }
 
     /// Reports the records behind the last one that was read, if they have expired.
-    pub(super) async fn check(&self, run: &Run) -> Result<(), CallError> {
+    pub(super) async fn check(&self, run: &Run) -> Result<(), UpdateError> {
         let shard = self.starting.shard().to_string();
         let id = shard.as_str().into();
         let next = run.journal.ledger().next_ordinal(&id).max(self.first);
-        let (Some(kinesis), Some(next)) = (run.services.kinesis(), next) else {
+        let Some(next) = next else {
             return Ok(());
         };
         if is_young(self.starting, run.services.now()) {
             return Ok(());
         }
-        let end = self
-            .expired_until(kinesis, &run.pipe().stream, next)
-            .await?;
+        let end = self.expired_until(run, next).await?;
         if end <= next {
             return Ok(());
         }
@@ -192,48 +186,29 @@ impl Expiry {
         run.journal.ledger().expect(&id, Some(end));
         // So that the next worker does not count them again.
         let key = format!("{ORIGINS}{}", run.source.pipe);
-        for _ in 0..CONFLICTS_MAX {
-            let before = json!(self.state.entry(&key).await?);
-            let Ok(mut origin) = decode::<PipeOrigin>(&key, &before) else {
-                break;
-            };
-            origin.ordinals.insert(shard.clone(), end);
-            if self
-                .state
-                .replace(key.clone(), before, json!(origin))
-                .await?
-            {
-                break;
-            }
-        }
-        Ok(())
+        let storing = self.state.update(&key, |before| {
+            let origin = decode::<PipeOrigin>(&key, before).ok().map(|mut origin| {
+                origin.ordinals.insert(shard.clone(), end);
+                json!(origin)
+            });
+            (origin, ())
+        });
+        storing.await
     }
 
     /// The first ordinal from `next` on that is not that of an expired record.
-    async fn expired_until(
-        &self,
-        kinesis: &Kinesis,
-        stream: &str,
-        next: u64,
-    ) -> Result<u64, CallError> {
-        if !self.may_have_expired(kinesis, stream, next).await? {
+    async fn expired_until(&self, run: &Run, next: u64) -> Result<u64, CallError> {
+        if !self.may_have_expired(run, next).await? {
             return Ok(next);
         }
-        let input = GetRecordsInput {
-            shard_iterator: self
-                .iterator(kinesis, stream, Position::TrimHorizon)
-                .await?,
-            limit: Some(1),
-            ..GetRecordsInput::default()
-        };
-        let output: GetRecordsOutput = kinesis.call(Action::GetRecords, &input).await?;
-        if let Some(oldest) = output.records.first() {
-            return Ok(parse(&oldest.sequence_number).map_or(next, |it| it.ordinal()));
+        let shard = self.starting.shard().to_string();
+        if let Some(oldest) = run.services.oldest(&run.pipe().stream, &shard).await? {
+            return Ok(oldest.ordinal());
         }
         // No response names the last record of a closed shard, so this is an exponential search.
         let (mut last, mut step, mut grows) = (next, 1_u64, true);
         while step > 0 {
-            let has_expired = self.may_have_expired(kinesis, stream, last + step).await?;
+            let has_expired = self.may_have_expired(run, last + step).await?;
             last += if has_expired { step } else { 0 };
             grows &= has_expired && step < 1 << 60;
             step = if grows { step * 2 } else { step / 2 };
@@ -243,41 +218,16 @@ impl Expiry {
 
     /// The server accepts any time in the number of an expired record. It rejects an ordinal behind the end, and a time
     /// before the arrival of a record that it has. So this is wrong only for records from the first seconds of the shard.
-    async fn may_have_expired(
-        &self,
-        kinesis: &Kinesis,
-        stream: &str,
-        ordinal: u64,
-    ) -> Result<bool, CallError> {
+    async fn may_have_expired(&self, run: &Run, ordinal: u64) -> Result<bool, CallError> {
         let created = Timestamp::from_secs(self.starting.shard_created_secs());
         let number = SequenceNumber::record(created, self.starting.shard(), ordinal, created);
-        match self
-            .iterator(kinesis, stream, Position::At(number.to_string()))
-            .await
-        {
-            Err(error) if error.kind() == Some("InvalidArgumentException") => Ok(false),
-            found => found.map(|_| true),
-        }
+        run.services.accepts(&run.pipe().stream, number).await
     }
-
-    async fn iterator(
-        &self,
-        kinesis: &Kinesis,
-        stream: &str,
-        at: Position,
-    ) -> Result<String, CallError> {
-        let input = at.shard_iterator_input(stream, &self.starting.shard().to_string());
-        let output: GetShardIteratorOutput = kinesis.call(Action::GetShardIterator, &input).await?;
-        Ok(output.shard_iterator.unwrap_or_default())
-    }
-}
-
-fn parse(number: &str) -> Option<SequenceNumber> {
-    number.parse().ok()
 }
 
 fn starting_number(shard: &Shard) -> Option<SequenceNumber> {
-    parse(&shard.sequence_number_range.starting_sequence_number)
+    let range = &shard.sequence_number_range;
+    range.starting_sequence_number.parse().ok()
 }
 
 fn is_young(starting: SequenceNumber, now_millis: i64) -> bool {

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use super::intake::Decoded;
 use super::queue::{Sender, Signal};
 use super::run::{Run, Stop, within};
-use crate::batch::{Batch, Checkpoint, Origin, UserRecord};
+use crate::batch::{Batch, Checkpoint, PlannedFiles, UserRecord};
 use crate::dead_letters::Stage;
 use crate::report::Place;
 use crate::retry::{Backoff, GiveUpReason, Part};
@@ -25,8 +25,7 @@ pub(super) struct Feeder {
     pub(super) planned_end: Option<Checkpoint>,
     /// Cancelled when that batch is finished, if it is one for all shards.
     pub(super) plan_done: Option<CancellationToken>,
-    /// The name of its files.
-    pub(super) planned_files: Option<(String, Origin)>,
+    pub(super) planned_files: Option<PlannedFiles>,
     /// The last record that was transformed, and how many of its parts the transformation has dropped.
     pub(super) dropped: (Text, u32),
 }
@@ -82,14 +81,10 @@ impl Feeder {
 
     /// See [`crate::targets::Target::has_file`].
     async fn has_file(&self, record: &UserRecord) -> Result<bool, Stop> {
-        let (run, Some((name, origin))) = (&self.run, &self.planned_files) else {
+        let (run, Some(files)) = (&self.run, &self.planned_files) else {
             return Ok(false);
         };
-        let batch = Batch {
-            name,
-            origin: *origin,
-            ..Batch::of(&run.source, std::slice::from_ref(record))
-        };
+        let batch = Batch::of_files(&run.source, std::slice::from_ref(record), files);
         let mut backoff = Backoff::default();
         loop {
             match within(

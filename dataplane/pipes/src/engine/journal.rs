@@ -162,6 +162,13 @@ impl Journal {
         }
     }
 
+    /// Fails if the worker has lost its lease.
+    pub(super) async fn confirm_lease(&self) -> Result<(), Stop> {
+        let mut revision = self.revision.lock().await;
+        let writing = self.owner.write(&mut revision, None, PipeEntries::new());
+        writing.await.map(drop)
+    }
+
     /// Whether other workers run other shards of the pipe.
     pub(super) fn is_shared(&self) -> bool {
         self.owner.share.is_some()

@@ -16,7 +16,7 @@ use super::batcher::{Batcher, Decision, Limits, Moment, Shape};
 use super::feeder::Feeder;
 use super::queue::{Receiver, Signal};
 use super::run::{Run, Stop, within};
-use crate::batch::{Batch, Origin, UserRecord};
+use crate::batch::{Batch, Origin, PlannedFiles, UserRecord};
 use crate::dead_letters::Stage;
 use crate::report::{Cause, Place};
 use crate::retry::{Backoff, GiveUpReason, Part, Policy, Step};
@@ -45,7 +45,7 @@ pub(super) struct Lane {
     place: Place,
     output: Output,
     /// The files that are being written.
-    files: Option<(String, Origin)>,
+    files: Option<PlannedFiles>,
 }
 
 /// What a lane knows of its shard.
@@ -179,8 +179,7 @@ impl Lane {
         records: Vec<UserRecord>,
         files: Option<(Plan, CancellationToken)>,
     ) -> Result<(), Stop> {
-        self.files =
-            (files.as_ref()).map(|(plan, _)| (plan.name.clone(), plan.origin(records.len())));
+        self.files = files.as_ref().map(|(plan, _)| plan.files(records.len()));
         if records.is_empty() {
             self.close_plan();
         } else {
@@ -201,7 +200,7 @@ impl Lane {
         };
         let _counted = needs_function.then(|| run.report.batch());
         // The next step is the last one.
-        let mut steps = vec![Step::Send(Part::new(records))];
+        let mut steps = self.first_steps(records);
         let mut backoff = Backoff::default();
         let mut is_in_order = true;
         while let Some(step) = steps.pop() {
@@ -245,6 +244,12 @@ impl Lane {
                     }
                     steps.extend(remainder.steps.into_iter().rev());
                 }
+                Err(DeliveryError::Held(count, reason)) => {
+                    let confirmed = count.min(part.records.len().saturating_sub(1));
+                    self.delivered(&part.take_first(confirmed).records, is_in_order);
+                    part.verdict.reason = reason;
+                    self.wait_or_skip(part, &mut steps);
+                }
                 Err(error) => {
                     if let DeliveryError::TargetAfter(count @ 1.., _) = error {
                         let confirmed = count.min(part.records.len().saturating_sub(1));
@@ -258,6 +263,31 @@ impl Lane {
         }
         self.close_plan();
         Ok(())
+    }
+
+    /// A replay can mix records for the function with those that it has transformed already. Each part has one kind.
+    fn first_steps(&self, mut records: Vec<UserRecord>) -> Vec<Step<UserRecord>> {
+        let mut steps = Vec::new();
+        while matches!(self.output, Output::Transform(..))
+            && let Some(kind) = records.last().map(|it| it.is_transformed)
+            && let Some(other) = records.iter().rposition(|it| it.is_transformed != kind)
+        {
+            steps.push(Step::Send(Part::new(records.split_off(other + 1))));
+        }
+        steps.push(Step::Send(Part::new(records)));
+        steps
+    }
+
+    /// For a part whose first record is held. It blocks the shard, and uses no attempt.
+    fn wait_or_skip(&self, mut part: Part<UserRecord>, steps: &mut Vec<Step<UserRecord>>) {
+        let is_skipped = |it: &UserRecord| self.run.report.is_skipped(&it.sequence_number);
+        if part.records.first().is_some_and(is_skipped) {
+            let first = part.take_first(1);
+            steps.extend((!part.records.is_empty()).then_some(Step::Send(part)));
+            steps.push(Step::GiveUp(first, GiveUpReason::RetryAttemptsExhausted));
+        } else {
+            steps.push(Step::Retry(part));
+        }
     }
 
     /// Lets a batch end at a whole record if it can. If not, waits until all workers can continue inside one.
@@ -360,17 +390,17 @@ impl Lane {
     async fn call(&mut self, part: &Part<UserRecord>) -> Result<Result<(), DeliveryError>, Stop> {
         let records = &part.records[..];
         if matches!(self.output, Output::Target) {
+            if let Err(error) = self.find_earlier_files(records).await {
+                return Ok(Err(error));
+            }
             self.store_plan(records).await?;
         }
-        let (name, origin) = self.files.clone().unwrap_or_default();
+        let files = self.files.clone().unwrap_or_default();
         let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
         let batch = Batch {
-            source: &run.source,
             shard: &shard.id,
             shard_key: &shard.key,
-            records,
-            name: &name,
-            origin,
+            ..Batch::of_files(&run.source, records, &files)
         };
         if let Output::Transform(transform, feeder) = &mut self.output {
             return transform_batch(&**transform, feeder, &batch).await;
@@ -383,6 +413,21 @@ impl Lane {
         Ok(run.loudly(within(limit, target.send(&batch))).await)
     }
 
+    async fn find_earlier_files(&self, records: &[UserRecord]) -> Result<(), DeliveryError> {
+        let (run, target) = (&self.run, &self.run.outputs.target);
+        let is_changed = |files: &&PlannedFiles| {
+            files
+                .layouts
+                .last()
+                .is_some_and(|it| Some(it) != target.layout().as_ref())
+        };
+        let Some(files) = self.files.as_ref().filter(is_changed) else {
+            return Ok(());
+        };
+        let batch = Batch::of_files(&run.source, records, files);
+        within(run.capabilities.timeout, target.find_earlier_files(&batch)).await
+    }
+
     /// Stores which records the target is about to get, if a later worker has to send exactly these again.
     async fn store_plan(&mut self, records: &[UserRecord]) -> Result<(), Stop> {
         let journal = &self.run.journal;
@@ -393,8 +438,17 @@ impl Lane {
                 journal.ledger().sending(&self.shard.id, self.index, end);
             }
             Confirmation::Files => {
-                let new = || (file_name(self.run.services.now()), Origin::New);
-                let (name, origin) = self.files.get_or_insert_with(new);
+                let new = || PlannedFiles {
+                    name: file_name(self.run.services.now()),
+                    ..PlannedFiles::default()
+                };
+                let PlannedFiles {
+                    name,
+                    origin,
+                    layouts,
+                } = self.files.get_or_insert_with(new);
+                let layout = self.run.outputs.target.layout();
+                layouts.extend(layout.filter(|it| layouts.last() != Some(it)));
                 let lasts = records.chunk_by(|a, b| a.shard == b.shard);
                 let lasts = lasts.filter_map(<[UserRecord]>::last);
                 let mut ends = BTreeMap::new();
@@ -405,6 +459,7 @@ impl Lane {
                     paths: (*origin != Origin::ResumedFromOldPaths).then_some(Plan::PATHS),
                     records: matches!(origin, Origin::New | Origin::Resumed)
                         .then_some(records.len()),
+                    layouts: layouts.clone(),
                 };
                 while !journal.store_plan(&plan).await? {
                     self.run.tasks.unless_stopped(sleep(TURN_INTERVAL)).await?;
@@ -443,6 +498,10 @@ async fn transform_batch(
     feeder: &mut Feeder,
     batch: &Batch<'_>,
 ) -> Result<Result<(), DeliveryError>, Stop> {
+    if batch.records.first().is_some_and(|it| it.is_transformed) {
+        let records = batch.records.iter().cloned().map(Into::into);
+        return feeder.feed(records.collect()).await.map(Ok);
+    }
     let limit = transform.capabilities().timeout;
     let mut results = match within(limit, transform.transform(batch)).await {
         Ok(results) => results.into_iter(),

@@ -85,12 +85,7 @@ impl Resume {
             return resume;
         };
         let confirmed = stored.and_then(|it| it.confirmed.as_ref());
-        let has_lost = confirmed.is_some_and(|confirmed| match &checkpoint {
-            Some(checkpoint) => *checkpoint < confirmed.at,
-            // Another database starts where the pipe is.
-            None => confirmed.target == target,
-        });
-        if has_lost {
+        if confirmed.is_some_and(|it| it.is_lost(checkpoint.as_ref(), target)) {
             resume = Self::of(None, lanes, None);
         }
         for lane in &mut resume.lanes {

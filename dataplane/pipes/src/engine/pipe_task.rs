@@ -17,7 +17,7 @@ use super::budget::Budget;
 use super::intake::Intake;
 use super::journal::{Journal, Owner};
 use super::ledger::Ledger;
-use super::replay_task;
+use super::replays::Replays;
 use super::run::{Run, Stop, Tasks, within};
 use super::services::Services;
 use super::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
@@ -82,10 +82,10 @@ impl PipeTask {
     async fn run_once(&self, stop: &CancellationToken, is_restart: bool) -> Stop {
         let tasks = Tasks::new(stop);
         let _aborts = tasks.abort.clone().drop_guard();
-        let mut journal = None;
+        let mut started = None;
         let running = async {
             let (run, shards) = self.start_loudly(&tasks, is_restart).await?;
-            journal = Some(Arc::clone(&run.journal));
+            started = Some(Arc::clone(&run));
             self.report.started(run.pipe().batch.window);
             shards.follow().await
         };
@@ -98,8 +98,12 @@ impl PipeTask {
         tasks.abort.cancel();
         tasks.tracker.wait().await;
         let failure = tasks.take_failure().unwrap_or(Stop::Stopped);
-        match journal.filter(|_| !matches!(failure, Stop::LeaseLost)) {
-            Some(journal) => match journal.flush().await {
+        if let Some(run) = &started {
+            // The last position can be behind a gap, which the next run then does not see.
+            report_expired(run);
+        }
+        match started.filter(|_| !matches!(failure, Stop::LeaseLost)) {
+            Some(run) => match run.journal.flush().await {
                 Ok(()) | Err(Stop::Stopped) => failure,
                 Err(error) => error,
             },
@@ -174,7 +178,7 @@ impl PipeTask {
             tasks.spawn(watch_target(Arc::clone(&run)));
         }
         if is_owner {
-            let replays = replay_task::Replays {
+            let replays = Replays {
                 builder,
                 lease: self.lease.clone(),
                 state: self.state.clone(),

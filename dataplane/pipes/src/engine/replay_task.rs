@@ -1,10 +1,9 @@
 //! Delivers the dead letters of a pipe again, to its own target and beside its other records.
 //!
 //! A replay stores positions and plans as the pipe does, so an interrupted one continues, with the guarantee of the target.
-//! It has a second phase for the records that were transformed already.
+//! The records of a key keep their order, also across a reshard.
 
-use std::collections::BTreeMap;
-use std::future::pending;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,11 +11,10 @@ use std::time::Duration;
 
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_wire::Text;
-use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease};
+use anabranch_wire::pipe_state::PipeEntries;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::intake::Decoded;
@@ -24,202 +22,126 @@ use super::journal::{Journal, Owner};
 use super::lane::ShardHandle;
 use super::ledger::{InTarget, Ledger, Resume};
 use super::replay_state;
-use super::replay_watch::{self, GENERATION, key_in_target};
-use super::replay_window::{Bounds, Window};
+use super::replay_window::{Bounds, Shards, Window, remove, waves};
+use super::replays::Replays;
 use super::route::{FileLane, Route};
 use super::run::{Run, Stop, Tasks, within};
 use crate::batch::Checkpoint;
 use crate::dead_letters::{DeadLetter, DeadLetters};
-use crate::state::{PipeState, REPLAYED, REPLAYS, StoredProgress};
-use crate::stored::{PositionBuilder, ReplayOrder, ReplayResult, StoredPosition, TRIM_HORIZON};
+use crate::replay::history::{GENERATION, key_in_target};
+use crate::state::StoredProgress;
+use crate::stored::{ReplayOrder, ReplayResult, StoredPosition, TRIM_HORIZON};
 
 /// The memory of the records that one read of the dead letters keeps.
 const WINDOW_BYTES_MAX: usize = 32 << 20;
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a stop waits for batches that are being sent. The pipe waits a little longer for the replay.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
-/// The entry with the numbers of delivered and rejected records of a phase.
+/// The entry with the numbers of delivered and rejected records.
 const COUNTS: &str = "counts";
+/// No dead letter is further ahead of this worker's clock, in milliseconds.
+const CLOCK_MARGIN: i64 = 3_600_000;
 
-pub(super) struct Replays {
-    pub(super) builder: PositionBuilder,
-    pub(super) lease: PipeLease,
-    pub(super) state: PipeState,
-    pub(super) orders: watch::Receiver<Option<ReplayOrder>>,
-}
-
-/// One phase of a replay.
-struct Phase<'a> {
+struct Sender<'a> {
     replays: &'a Replays,
     order: &'a ReplayOrder,
-    is_transformed: bool,
-    has_other_letters: bool,
+    letters: &'a dyn DeadLetters,
     run: Arc<Run>,
     files: Option<FileLane>,
     routes: BTreeMap<Text, Route>,
     bounds: BTreeMap<Text, Bounds>,
+    /// The shards whose records of an earlier window may be on their way.
+    carried: BTreeSet<Text>,
 }
 
-impl Replays {
-    pub(super) async fn run(mut self, run: Arc<Run>) -> Result<(), Stop> {
-        let mut last = None;
-        loop {
-            let next = async {
-                let next = self.orders.wait_for(|it| it.is_some() && *it != last).await;
-                next.ok().and_then(|order| order.clone())
-            };
-            let watching = async {
-                replay_watch::watch(&run, &self.state, &self.lease).await;
-                pending().await
-            };
-            let next = async {
-                tokio::select! {
-                    biased;
-                    order = next => order,
-                    order = watching => order,
-                }
-            };
-            let order = run.tasks.unless_stopped(next).await?.ok_or(Stop::Stopped)?;
-            let key = format!("{REPLAYS}{}", self.builder.pipe);
-            // Records that fail again become newer dead letters.
-            let until = order.until.min(run.services.now());
-            let mut answer = order.clone();
-            answer.until = until;
-            let is_watched = run.checkpoint_target().is_some();
-            if self.confirm_open(&key, &order, !is_watched).await? {
-                let result = self.replay(&run, &answer).await?;
-                if is_watched && result.delivered > 0 {
-                    self.confirm_open(&key, &order, true).await?;
-                }
-                answer.result = Some(result);
-                let answering = self.state.replace(key, json!(order), json!(answer));
-                answering.await?;
+/// Runs a replay of the pipe `of`, or continues it.
+pub(super) async fn replay(
+    replays: &Replays,
+    of: &Arc<Run>,
+    order: &ReplayOrder,
+) -> Result<ReplayResult, Stop> {
+    let mut result = ReplayResult::default();
+    match check(of, order) {
+        Ok(letters) => match attempt(replays, of, order, &**letters, &mut result).await {
+            Err(Stop::Problem(problem)) => {
+                (result.error, result.can_continue) = (Some(problem), true)
             }
-            last = Some(order);
+            other => other?,
+        },
+        Err(problem) => {
+            result.error = Some(problem.to_owned());
+            // An earlier attempt may have delivered records.
+            result.can_continue = order.attempt > 0;
         }
     }
+    Ok(result)
+}
 
-    fn prefix(&self, order: &ReplayOrder) -> String {
-        format!("{REPLAYED}{}/{}/", self.builder.pipe, order.id)
-    }
-
-    /// Returns false if `order` is no longer open. Progress outlasts its replay, for a worker that has seen the result late.
-    async fn confirm_open(
-        &self,
-        key: &str,
-        order: &ReplayOrder,
-        removes_earlier: bool,
-    ) -> Result<bool, Stop> {
-        let (pipe, own) = (&self.builder.pipe, self.prefix(order));
-        let stored = self.state.store.list(vec![format!("{REPLAYED}{pipe}/")]);
-        let earlier = stored
-            .await?
-            .into_keys()
-            .filter(|it| removes_earlier && !it.starts_with(&own));
-        let entries = earlier.map(|key| (key, Value::Null)).collect();
-        let conditions = PipeEntries::from([
-            (format!("{LEASES}{pipe}"), json!(self.lease)),
-            (key.to_owned(), json!(order)),
-        ]);
-        Ok(self.state.store.write(conditions, entries).await?)
-    }
-
-    async fn replay(&self, of: &Arc<Run>, order: &ReplayOrder) -> Result<ReplayResult, Stop> {
-        let mut result = ReplayResult::default();
-        let letters = match check(of, order) {
-            Ok(letters) => letters,
-            Err(problem) => {
-                result.error = Some(problem.to_owned());
-                // An earlier attempt may have delivered records.
-                result.can_continue = order.attempt > 0;
-                return Ok(result);
-            }
-        };
-        for is_transformed in [false, true] {
-            let phase = self.phase(of, order, is_transformed, &**letters, &mut result);
-            match phase.await {
-                Ok(false) => break,
-                Ok(true) => {}
-                Err(Stop::Problem(problem)) => {
-                    (result.error, result.can_continue) = (Some(problem), true);
-                    break;
-                }
-                Err(other) => return Err(other),
-            }
-        }
-        Ok(result)
-    }
-
-    /// Returns whether the other phase has dead letters.
-    async fn phase(
-        &self,
-        of: &Arc<Run>,
-        order: &ReplayOrder,
-        is_transformed: bool,
-        letters: &dyn DeadLetters,
-        result: &mut ReplayResult,
-    ) -> Result<bool, Stop> {
-        let prefix = format!("{}{}/", self.prefix(order), u8::from(is_transformed));
-        let state = replay_state::below(prefix, &self.state);
-        let owner = Owner {
-            state: state.clone(),
-            pipe: self.builder.pipe.clone(),
-            lease: self.lease.clone(),
-            share: None,
-        };
-        // A write of the last attempt may still be on its way, with the same lease.
-        let mut revision = Value::Null;
-        owner.write(&mut revision, None, PipeEntries::new()).await?;
-        let progress = state.progress(&self.builder.pipe).await?;
-        let counts = state.entry(COUNTS).await?.map(serde_json::from_value);
-        let [delivered, rejected]: [u64; 2] = counts.and_then(Result::ok).unwrap_or_default();
-        result.was_interrupted |= !progress.positions.is_empty();
-        let mut ledger = Ledger::new(self.builder.clone(), progress.plan.clone());
-        ledger.set(GENERATION.to_owned(), json!(self.lease.generation));
-        let tasks = Tasks::new(&of.tasks.stop);
-        let _aborts = tasks.abort.clone().drop_guard();
-        let run = Arc::new(Run {
-            configured: Arc::clone(&of.configured),
-            source: of.source.clone(),
-            services: Arc::clone(&of.services),
-            budget: Arc::clone(&of.budget),
-            report: Arc::clone(&of.report),
-            outputs: of.outputs.clone(),
-            capabilities: of.capabilities,
-            intake: Arc::clone(&of.intake),
-            journal: Arc::new(Journal::new(owner, ledger, revision)),
-            tasks: Arc::clone(&tasks),
-            is_replay: true,
-            delivered: AtomicU64::new(delivered),
-            given_up: AtomicU64::new(rejected),
-        });
-        tasks.spawn(store_periodically(Arc::clone(&run)));
-        let mut phase = Phase {
-            replays: self,
-            order,
-            is_transformed,
-            has_other_letters: false,
-            run: Arc::clone(&run),
-            files: None,
-            routes: BTreeMap::new(),
-            bounds: BTreeMap::new(),
-        };
-        let sending = phase.send(progress, letters, &mut result.incomplete);
-        let sent = tasks.unless_stopped(sending).await.and_then(|it| it);
-        let sent = sent.map_err(|error| {
-            tasks.fail(error);
-            tasks.take_failure().unwrap_or(Stop::Stopped)
-        });
-        tasks.stop.cancel();
-        tasks.tracker.close();
-        let _ = timeout(STOP_TIMEOUT, tasks.tracker.wait()).await;
-        tasks.abort.cancel();
-        tasks.tracker.wait().await;
-        result.delivered += run.delivered.load(Relaxed);
-        result.rejected += run.given_up.load(Relaxed);
-        let stored = store(&run).await;
-        sent.and(stored).map(|()| phase.has_other_letters)
-    }
+async fn attempt(
+    replays: &Replays,
+    of: &Arc<Run>,
+    order: &ReplayOrder,
+    letters: &dyn DeadLetters,
+    result: &mut ReplayResult,
+) -> Result<(), Stop> {
+    let state = replay_state::below(replays.prefix(order), &replays.state);
+    let owner = Owner {
+        state: state.clone(),
+        pipe: replays.builder.pipe.clone(),
+        lease: replays.lease.clone(),
+        share: None,
+    };
+    // A write of the last attempt may still be on its way, with the same lease.
+    let mut revision = Value::Null;
+    owner.write(&mut revision, None, PipeEntries::new()).await?;
+    let progress = state.progress(&replays.builder.pipe).await?;
+    let counts = state.entry(COUNTS).await?.map(serde_json::from_value);
+    let [delivered, rejected]: [u64; 2] = counts.and_then(Result::ok).unwrap_or_default();
+    result.was_interrupted = !progress.positions.is_empty();
+    let mut ledger = Ledger::new(replays.builder.clone(), progress.plan.clone());
+    ledger.set(GENERATION.to_owned(), json!(replays.lease.generation));
+    let tasks = Tasks::new(&of.tasks.stop);
+    let _aborts = tasks.abort.clone().drop_guard();
+    let run = Arc::new(Run {
+        configured: Arc::clone(&of.configured),
+        source: of.source.clone(),
+        services: Arc::clone(&of.services),
+        budget: Arc::clone(&of.budget),
+        report: Arc::clone(&of.report),
+        outputs: of.outputs.clone(),
+        capabilities: of.capabilities,
+        intake: Arc::clone(&of.intake),
+        journal: Arc::new(Journal::new(owner, ledger, revision)),
+        tasks: Arc::clone(&tasks),
+        is_replay: true,
+        delivered: AtomicU64::new(delivered),
+        given_up: AtomicU64::new(rejected),
+    });
+    tasks.spawn(store_periodically(Arc::clone(&run)));
+    let mut sender = Sender {
+        replays,
+        order,
+        letters,
+        run: Arc::clone(&run),
+        files: None,
+        routes: BTreeMap::new(),
+        bounds: BTreeMap::new(),
+        carried: BTreeSet::new(),
+    };
+    let sending = sender.send(progress, &mut result.incomplete);
+    let sent = tasks.unless_stopped(sending).await.and_then(|it| it);
+    let sent = sent.map_err(|error| {
+        tasks.fail(error);
+        tasks.take_failure().unwrap_or(Stop::Stopped)
+    });
+    tasks.stop.cancel();
+    tasks.tracker.close();
+    let _ = timeout(STOP_TIMEOUT, tasks.tracker.wait()).await;
+    tasks.abort.cancel();
+    tasks.tracker.wait().await;
+    result.delivered = run.delivered.load(Relaxed);
+    result.rejected = run.given_up.load(Relaxed);
+    sent.and(store(&run).await)
 }
 
 /// The dead letters of the pipe, or why they cannot be replayed.
@@ -255,38 +177,43 @@ async fn store(run: &Run) -> Result<(), Stop> {
     run.journal.flush().await
 }
 
-impl Phase<'_> {
-    async fn send(
-        &mut self,
-        progress: StoredProgress,
-        letters: &dyn DeadLetters,
-        incomplete: &mut u64,
-    ) -> Result<(), Stop> {
+impl Sender<'_> {
+    async fn send(&mut self, progress: StoredProgress, incomplete: &mut u64) -> Result<(), Stop> {
         self.resume(progress).await?;
         loop {
             let mut window = Window::new(&self.bounds, WINDOW_BYTES_MAX);
             let time = self.order.from..self.order.until;
-            let mut letters = letters.read(&self.run.source.pipe, time);
+            let mut letters = self.letters.read(&self.run.source.pipe, time);
             *incomplete = 0;
             while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
                 let mut numbers = letter.records.iter().map(|it| &it.sequence_number);
                 if letter.records.is_empty() || numbers.any(|it| it.parse::<Checkpoint>().is_err())
                 {
                     *incomplete += 1;
-                } else if letter.stage.is_transformed == self.is_transformed {
-                    window.add(decode(&self.run, letter));
                 } else {
-                    self.has_other_letters = true;
+                    window.add(decode(&self.run, letter));
                 }
             }
-            let transforms = !self.is_transformed && self.run.outputs.transform.is_some();
-            let (is_last, shards) = (window.is_last(), window.into_shards(transforms));
-            self.send_window(shards).await?;
-            if is_last {
-                let routes = std::mem::take(&mut self.routes).into_values();
-                return try_join_all(routes.map(Route::end)).await.map(drop);
+            let next = window.next_shard();
+            let mut shards = window.into_shards(self.run.outputs.transform.is_some());
+            if self.order.attempt > 0 && self.run.checkpoint_target().is_some() {
+                self.remove_later_letters(&mut shards).await?;
+            }
+            self.send_window(shards, next.as_ref()).await?;
+            if next.is_none() {
+                return Ok(());
             }
         }
+    }
+
+    /// After a failover, the replay gets to records again that it had rejected. Their newer dead letters belong to a later replay.
+    async fn remove_later_letters(&self, shards: &mut Shards) -> Result<(), Stop> {
+        let time = self.order.until..self.run.services.now() + CLOCK_MARGIN;
+        let mut letters = self.letters.read(&self.run.source.pipe, time);
+        while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
+            remove(shards, &decode(&self.run, letter));
+        }
+        Ok(())
     }
 
     /// Opens the shards that an earlier attempt has begun.
@@ -308,13 +235,13 @@ impl Phase<'_> {
     }
 
     async fn open(&mut self, id: &Text, stored: Option<&StoredPosition>) -> Result<(), Stop> {
-        let (run, phase) = (&self.run, u8::from(self.is_transformed));
+        let run = &self.run;
         let target = run.checkpoint_target();
         let key = if target.is_some() {
-            key_in_target(id, self.order.id, &phase.to_string())
+            key_in_target(id, self.order.id)
         } else {
             let (key, lease) = (self.replays.builder.key(id), &self.replays.lease);
-            format!("{key}/replay-{phase}#{}", lease.generation)
+            format!("{key}/replay#{}", lease.generation)
         };
         let asked = within(
             run.capabilities.timeout,
@@ -332,48 +259,65 @@ impl Phase<'_> {
             key,
             ask: Arc::default(),
         };
-        let (files, transforms) = (self.files.as_ref(), !self.is_transformed);
-        let route = Route::start(run, &shard, resume.lanes, files, transforms);
+        let route = Route::start(run, &shard, resume.lanes, self.files.as_ref());
         let bounds = Bounds {
             after: resume.position.map(Checkpoint::after),
             planned: route.planned_end.clone().map(Checkpoint::after),
+            is_ended: false,
         };
         self.bounds.insert(id.clone(), bounds);
         self.routes.insert(id.clone(), route);
         Ok(())
     }
 
-    /// Sends to all shards at once, because a shard waits behind a resumed plan until the others have passed it.
-    async fn send_window(
-        &mut self,
-        mut shards: BTreeMap<Text, Vec<Vec<Decoded>>>,
-    ) -> Result<(), Stop> {
+    /// Ends the shards before `next`, which is the first one with records in a later window.
+    async fn send_window(&mut self, mut shards: Shards, next: Option<&Text>) -> Result<(), Stop> {
         for (shard, records) in &shards {
             if !self.routes.contains_key(shard) {
                 self.open(shard, None).await?;
             }
-            let number =
-                |it: &Vec<Decoded>| Some((it.first()?.record.sequence_number.clone(), it.len()));
-            let read: Vec<_> = records.iter().filter_map(number).collect();
-            let after = read.last().map(|(last, _)| Checkpoint::after(last.clone()));
             let bounds = self.bounds.entry(shard.clone()).or_default();
-            bounds.after = bounds.after.take().max(after);
-            self.run.journal.ledger().read(shard, read);
+            bounds.after = bounds.after.take().max(records.keys().last().cloned());
+            let read = records
+                .iter()
+                .map(|(at, all)| (at.sequence_number.clone(), all.len()));
+            self.run.journal.ledger().read(shard, read.collect());
         }
         // Then the next attempt knows of each shard whose records the target may have.
         self.run.journal.flush().await?;
-        let sends = self.routes.iter_mut().map(|(shard, route)| {
-            let records = shards.remove(shard).into_iter().flatten().flatten();
-            let records: Vec<Decoded> = records.collect();
-            async move {
+        for shard in self.routes.keys() {
+            shards.entry(shard.clone()).or_default();
+        }
+        let planned = self.routes.iter().rfind(|(_, it)| it.planned_end.is_some());
+        for wave in waves(&shards, &self.carried, planned.map(|(shard, _)| shard)) {
+            self.send_wave(&wave, &mut shards).await?;
+            let mut ends = Vec::new();
+            for shard in wave.iter().filter(|it| next.is_none_or(|next| *it < next)) {
+                self.carried.remove(shard);
+                self.bounds.entry(shard.clone()).or_default().is_ended = true;
+                ends.extend(self.routes.remove(shard).map(Route::end));
+            }
+            try_join_all(ends).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends to all shards at once, because a shard waits behind a resumed plan until the others have passed it.
+    async fn send_wave(&mut self, wave: &BTreeSet<Text>, shards: &mut Shards) -> Result<(), Stop> {
+        let mut sends = Vec::new();
+        for (shard, route) in self.routes.iter_mut().filter(|(it, _)| wave.contains(*it)) {
+            let records = shards.remove(shard).unwrap_or_default().into_values();
+            let records: Vec<Decoded> = records.flatten().collect();
+            self.carried
+                .extend((!records.is_empty()).then(|| shard.clone()));
+            sends.push(async move {
                 route.send(records).await?;
                 match route.planned_end {
                     Some(_) => route.caught_up(i64::MIN).await,
                     None => Ok(()),
                 }
-            }
-        });
-        let sends: Vec<_> = sends.collect();
+            });
+        }
         try_join_all(sends).await.map(drop)
     }
 }
@@ -388,5 +332,9 @@ fn decode(run: &Run, DeadLetter { records, stage, .. }: DeadLetter) -> Vec<Decod
             run.intake.split_again(&record)
         }
     });
-    decoded.collect()
+    let mut decoded: Vec<Decoded> = decoded.collect();
+    for Decoded { record, .. } in &mut decoded {
+        record.is_transformed = stage.is_transformed;
+    }
+    decoded
 }

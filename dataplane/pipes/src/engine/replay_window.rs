@@ -2,8 +2,9 @@
 //!
 //! Dead letters are in the order of their failures, and a crash can write one twice. A checkpoint means something only in
 //! the order of sequence numbers. So a replay reads all dead letters for each window, and keeps the lowest records.
+//! A shard has a higher ID than its ancestors, so those come first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use anabranch_wire::Text;
 
@@ -13,6 +14,8 @@ use crate::batch::Checkpoint;
 
 /// A shard, and the checkpoint after one of its records.
 type Key = (Text, Checkpoint);
+/// The user records of each record, by shard and by the checkpoint after the record.
+pub(super) type Shards = BTreeMap<Text, BTreeMap<Checkpoint, Vec<Decoded>>>;
 
 /// Where the replay of a shard is.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +24,8 @@ pub(super) struct Bounds {
     pub(super) after: Option<Checkpoint>,
     /// The last record in the batch of the last worker. That batch has to be in one window.
     pub(super) planned: Option<Checkpoint>,
+    /// All its records are finished. A dead letter that appears now had no confirmation, and was written again.
+    pub(super) is_ended: bool,
 }
 
 #[derive(Debug)]
@@ -59,7 +64,7 @@ impl<'a> Window<'a> {
             let bounds = self.bounds.get(&key.0).cloned().unwrap_or_default();
             let is_planned = bounds.planned.is_some_and(|end| key.1 <= end);
             let is_later = !is_planned && self.end.as_ref().is_some_and(|end| key >= *end);
-            if is_later || bounds.after.is_some_and(|after| key.1 <= after) {
+            if is_later || bounds.is_ended || bounds.after.is_some_and(|after| key.1 <= after) {
                 continue;
             }
             let kept = if is_planned {
@@ -80,38 +85,83 @@ impl<'a> Window<'a> {
         }
     }
 
-    pub(super) fn is_last(&self) -> bool {
-        self.end.is_none()
+    /// The first shard with records that are left for a later window.
+    pub(super) fn next_shard(&self) -> Option<Text> {
+        self.end.as_ref().map(|(shard, _)| shard.clone())
     }
 
-    /// The user records of each record, by shard. `transforms`: a function will split them into new pieces.
-    pub(super) fn into_shards(mut self, transforms: bool) -> BTreeMap<Text, Vec<Vec<Decoded>>> {
+    /// `transforms`: a function will split those into new pieces that it has not transformed yet.
+    pub(super) fn into_shards(mut self, transforms: bool) -> Shards {
         self.others.append(&mut self.planned);
-        let mut shards = BTreeMap::<Text, Vec<Vec<Decoded>>>::new();
-        for ((shard, _), mut records) in self.others {
+        let mut shards = Shards::new();
+        for ((shard, after), mut records) in self.others {
             records.sort_by_key(|it| (it.record.part, it.record.piece));
             separate(&mut records, transforms);
-            shards.entry(shard).or_default().push(records);
+            shards.entry(shard).or_default().insert(after, records);
         }
         shards
     }
+}
+
+/// Removes the user records that `letter` has too.
+pub(super) fn remove(shards: &mut Shards, letter: &[Decoded]) {
+    for other in letter {
+        let after = Checkpoint::after(other.record.sequence_number.clone());
+        let shard = shards.get_mut(&other.record.shard);
+        if let Some(records) = shard.and_then(|it| it.get_mut(&after)) {
+            records.retain(|it| !is_same(it, other));
+        }
+    }
+}
+
+/// Divides the shards into groups that are sent one after the other. The shards of a group share no partition key. That needs no
+/// list of shards, which lacks the expired ones.
+///
+/// The keys of `carried` shards are not all known. Those up to `planned` were in one group for the last worker, and stay so.
+pub(super) fn waves(
+    shards: &Shards,
+    carried: &BTreeSet<Text>,
+    planned: Option<&Text>,
+) -> Vec<BTreeSet<Text>> {
+    let (mut waves, mut wave) = (Vec::new(), BTreeSet::new());
+    let (mut keys, mut has_unknown_keys) = (HashSet::new(), false);
+    for (shard, records) in shards {
+        let own = records.values().flatten();
+        let own = own.map(|it| it.record.partition_key.as_deref());
+        let waits = has_unknown_keys || own.clone().any(|key| keys.contains(&key));
+        if waits && planned.is_none_or(|last| shard > last) {
+            waves.push(std::mem::take(&mut wave));
+            (keys, has_unknown_keys) = (HashSet::new(), false);
+        }
+        wave.insert(shard.clone());
+        keys.extend(own);
+        has_unknown_keys |= carried.contains(shard);
+    }
+    waves.push(wave);
+    waves
 }
 
 /// Gives each user record a checkpoint of its own. Dead letters of release 743f1a3 do not number them.
 fn separate(records: &mut [Decoded], transforms: bool) {
     let mut before = None;
     for Decoded { record, .. } in records {
-        let piece = if transforms { 0 } else { record.piece };
-        if let Some((part, _)) = before.filter(|before| (record.part, piece) <= *before) {
+        let (first, last) = if transforms && !record.is_transformed {
+            (0, u32::MAX)
+        } else {
+            (record.piece, record.piece)
+        };
+        if let Some((part, _)) = before.filter(|before| (record.part, first) <= *before) {
             record.part = u32::saturating_add(part, 1);
         }
-        before = Some((record.part, piece));
+        before = Some((record.part, last));
     }
 }
 
 fn is_same(a: &Decoded, b: &Decoded) -> bool {
     let (a, b) = (&a.record, &b.record);
-    (a.part, a.piece) == (b.part, b.piece) && a.data == b.data && a.partition_key == b.partition_key
+    (a.part, a.piece, a.is_transformed) == (b.part, b.piece, b.is_transformed)
+        && a.data == b.data
+        && a.partition_key == b.partition_key
 }
 
 fn bytes(records: &[Decoded]) -> usize {
@@ -143,9 +193,9 @@ mod tests {
             for letter in letters {
                 window.add(letter.iter().map(|it| record(it.0, it.1, it.2)).collect());
             }
-            let is_last = window.is_last();
+            let is_last = window.next_shard().is_none();
             for (shard, records) in window.into_shards(false) {
-                for Decoded { record, .. } in records.into_iter().flatten() {
+                for Decoded { record, .. } in records.into_values().flatten() {
                     found.push(format!("{shard}{}", record.id()));
                     let after = Checkpoint::after(record.sequence_number);
                     bounds.entry(shard.clone()).or_default().after = Some(after);
@@ -170,9 +220,31 @@ mod tests {
         let bounds = Bounds {
             after: Some(Checkpoint::after("2".into())),
             planned: Some(Checkpoint::after("10".into())),
+            is_ended: false,
         };
         let resumed = windows(&letters, [("b".into(), bounds)].into());
         assert_eq!(resumed, "a5 a7 b3 b10");
+    }
+
+    #[test]
+    fn a_shard_waits_for_earlier_ones_with_one_of_its_keys() {
+        let bounds = BTreeMap::new();
+        let mut window = Window::new(&bounds, usize::MAX);
+        for (shard, key) in [("a", "1"), ("b", "2"), ("c", "1"), ("d", "2"), ("e", "3")] {
+            let mut decoded = record(shard, 1, "x");
+            decoded.record.partition_key = Some(key.into());
+            window.add(vec![decoded]);
+        }
+        let shards = window.into_shards(false);
+        let names = |carried: &[&str], planned: Option<&str>| {
+            let carried = carried.iter().map(|it| Text::from(*it)).collect();
+            let waves = waves(&shards, &carried, planned.map(Text::from).as_ref());
+            let names = waves.iter().map(|it| it.iter().map(Text::as_str).collect());
+            names.collect::<Vec<String>>().join(" ")
+        };
+        assert_eq!(names(&[], None), "ab cde");
+        assert_eq!(names(&["a"], None), "a bc de");
+        assert_eq!(names(&[], Some("c")), "abc de");
     }
 
     #[test]

@@ -69,13 +69,12 @@ enum Entry {
 }
 
 impl Route {
-    /// Starts one lane for each of `marks`. `transforms` is false for records that are transformed already.
+    /// Starts one lane for each of `marks`.
     pub(super) fn start(
         run: &Arc<Run>,
         shard: &ShardHandle,
         marks: Vec<LaneMarks>,
         files: Option<&FileLane>,
-        transforms: bool,
     ) -> Self {
         let is_skipped =
             |done: &Checkpoint| done.within.is_none() || !run.capabilities.counts_kept_parts;
@@ -93,7 +92,7 @@ impl Route {
             let feeder = Box::new(feeder(run, shard, index, marks, files));
             let end = feeder.planned_end.as_ref();
             route.planned_end = (route.planned_end).max(end.map(|it| it.sequence_number.clone()));
-            let entry = match run.outputs.transform.clone().filter(|_| transforms) {
+            let entry = match run.outputs.transform.clone() {
                 None => Entry::Feeder(feeder),
                 Some(transform) => {
                     let (queue, receiver) = queue(share(run), QUEUE_BYTES_MAX);
@@ -138,7 +137,11 @@ impl Route {
                 decodable.push(decoded.record);
             } else {
                 queue.send(std::mem::take(&mut decodable)).await?;
-                hold(&self.run, self.place, decoded, Stage::DECODED, true).await?;
+                let stage = Stage {
+                    is_transformed: decoded.record.is_transformed,
+                    ..Stage::DECODED
+                };
+                hold(&self.run, self.place, decoded, stage, true).await?;
             }
         }
         queue.send(decodable).await
@@ -224,7 +227,7 @@ fn feeder(
         done,
         planned_end,
         plan_done: plan.map(|(_, done)| done.clone()),
-        planned_files: plan.map(|(plan, _)| (plan.name.clone(), plan.origin(0))),
+        planned_files: plan.map(|(plan, _)| plan.files(0)),
         dropped: (Text::default(), 0),
     }
 }

@@ -26,7 +26,7 @@ use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{Failure, Stage};
 use crate::report::{Cause, PipeReport, Place};
 use crate::retry::{Backoff, GiveUpReason, Part, Policy};
-use crate::state::ReadError;
+use crate::state::{ReadError, UpdateError};
 use crate::targets::{Capabilities, Confirmation, DeliveryError};
 
 /// How long the destination may take for each started MiB of a dead letter.
@@ -63,6 +63,15 @@ impl From<ReadError> for Stop {
         match error {
             ReadError::Unreadable(_) => Self::Problem(error.to_string()),
             ReadError::Call(error) => error.into(),
+        }
+    }
+}
+
+impl From<UpdateError> for Stop {
+    fn from(error: UpdateError) -> Self {
+        match error {
+            UpdateError::Contended(_) => Self::Problem(error.to_string()),
+            UpdateError::Call(error) => error.into(),
         }
     }
 }
@@ -281,16 +290,23 @@ impl Run {
             let limit = DEAD_LETTER_TIMEOUT * u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
             let mut backoff = Backoff::default();
             while let Some(destination) = &self.outputs.dead_letters {
+                let stamp = self.report.letters.stamp(self.services.now());
                 let failure = Failure {
                     reason,
                     verdict: &part.verdict,
                     stage,
-                    time: self.services.now(),
+                    time: stamp.time,
                 };
-                match within(limit, destination.put(&batch, failure)).await {
+                let written = within(limit, destination.put(&batch, failure)).await;
+                drop(stamp);
+                match written {
                     Ok(()) => break,
                     Err(error) => self.outage(place, &error, &mut backoff).await?,
                 }
+            }
+            if self.outputs.dead_letters.is_some() && self.checkpoint_target().is_some() {
+                // A replay does not wait for a worker that has lost its lease, but the target takes its next checkpoint.
+                self.journal.confirm_lease().await?;
             }
             warn!(
                 pipe = self.source.pipe,

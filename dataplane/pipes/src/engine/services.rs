@@ -5,10 +5,15 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::{
-    CallError, Kinesis, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart,
-    list_shards, stream_summary, timestamp,
+    CallError, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart, list_shards,
+    stream_summary, timestamp,
 };
-use anabranch_wire::shapes::{Shard, StreamDescriptionSummary};
+use anabranch_domain::SequenceNumber;
+use anabranch_wire::Action;
+use anabranch_wire::shapes::{
+    GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard, StreamDescriptionSummary,
+    SubscribeToShardInput,
+};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
@@ -35,11 +40,6 @@ pub(super) trait Services: Debug + Send + Sync {
     /// Milliseconds since 1970.
     fn now(&self) -> i64;
 
-    /// For `expiry`. `None` if the sequence numbers of the streams have no ordinals.
-    fn kinesis(&self) -> Option<&Kinesis> {
-        None
-    }
-
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
 
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError>;
@@ -56,6 +56,20 @@ pub(super) trait Services: Debug + Send + Sync {
         position: &Position,
     ) -> Result<bool, CallError>;
 
+    /// The ordinal of the first record from `position` on, also if it has not arrived. `None` if a closed shard has none.
+    async fn ordinal_at(
+        &self,
+        consumer: &str,
+        shard: &str,
+        position: &Position,
+    ) -> Result<Option<u64>, CallError>;
+
+    /// The number of the oldest record that a shard has.
+    async fn oldest(&self, stream: &str, shard: &str) -> Result<Option<SequenceNumber>, CallError>;
+
+    /// Whether the server gives an iterator at this number.
+    async fn accepts(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError>;
+
     async fn open(
         &self,
         configured: &ConfiguredPipe,
@@ -66,14 +80,19 @@ pub(super) trait Services: Debug + Send + Sync {
 #[derive(Debug)]
 pub(super) struct RealServices(pub(super) Arc<Environment>);
 
+impl RealServices {
+    async fn iterator(&self, stream: &str, shard: &str, at: Position) -> Result<String, CallError> {
+        let input = at.shard_iterator_input(stream, shard);
+        let calling = self.0.kinesis.call(Action::GetShardIterator, &input);
+        let output: GetShardIteratorOutput = calling.await?;
+        Ok(output.shard_iterator.unwrap_or_default())
+    }
+}
+
 #[async_trait]
 impl Services for RealServices {
     fn now(&self) -> i64 {
         timestamp(SystemTime::now()).as_millis()
-    }
-
-    fn kinesis(&self) -> Option<&Kinesis> {
-        Some(&self.0.kinesis)
     }
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
@@ -106,6 +125,53 @@ impl Services for RealServices {
         position: &Position,
     ) -> Result<bool, CallError> {
         ShardReader::is_caught_up(&self.0.kinesis, stream, shard, position).await
+    }
+
+    async fn ordinal_at(
+        &self,
+        consumer: &str,
+        shard: &str,
+        position: &Position,
+    ) -> Result<Option<u64>, CallError> {
+        // Only a subscription tells its position without a record.
+        let input = SubscribeToShardInput {
+            consumer_arn: consumer.to_owned(),
+            shard_id: shard.to_owned(),
+            starting_position: position.starting_position(),
+            ..Default::default()
+        };
+        let event = self.0.kinesis.subscribe(&input).await?.next().await;
+        let event = event.map_err(|end| CallError::Unreadable {
+            action: Action::SubscribeToShard.name(),
+            reason: format!("it has ended without an event: {end:?}"),
+        })?;
+        let parse = |number: &str| number.parse::<SequenceNumber>().ok();
+        Ok(
+            match (event.records.first(), &event.continuation_sequence_number) {
+                (Some(first), _) => parse(&first.sequence_number).map(|it| it.ordinal()),
+                (None, number) => {
+                    (number.as_ref().and_then(|it| parse(it))).map(|it| it.ordinal_after())
+                }
+            },
+        )
+    }
+
+    async fn oldest(&self, stream: &str, shard: &str) -> Result<Option<SequenceNumber>, CallError> {
+        let input = GetRecordsInput {
+            shard_iterator: self.iterator(stream, shard, Position::TrimHorizon).await?,
+            limit: Some(1),
+            ..GetRecordsInput::default()
+        };
+        let output: GetRecordsOutput = self.0.kinesis.call(Action::GetRecords, &input).await?;
+        Ok((output.records.first()).and_then(|it| it.sequence_number.parse().ok()))
+    }
+
+    async fn accepts(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError> {
+        let (shard, at) = (number.shard().to_string(), Position::At(number.to_string()));
+        match self.iterator(stream, &shard, at).await {
+            Err(error) if error.kind() == Some("InvalidArgumentException") => Ok(false),
+            found => found.map(|_| true),
+        }
     }
 
     async fn open(

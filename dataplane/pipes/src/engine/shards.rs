@@ -312,9 +312,6 @@ impl Shards {
     }
 
     async fn origin(&self) -> Result<Option<PipeOrigin>, Stop> {
-        if self.run.services.kinesis().is_none() {
-            return Ok(None);
-        }
         let (pipe, stream) = (&self.builder.pipe, &self.run.pipe().stream);
         Ok(expiry::load(&self.state, pipe, stream, &self.lease).await?)
     }
@@ -364,7 +361,7 @@ impl Shards {
             let files = self.files.as_ref();
             let id = ready.shard.id.clone();
             let task = ShardTask {
-                route: Route::start(run, &ready.shard, ready.resume.lanes, files, true),
+                route: Route::start(run, &ready.shard, ready.resume.lanes, files),
                 run: Arc::clone(run),
                 shard: ready.shard,
                 position: ready.position,

@@ -38,6 +38,9 @@ const HANDOVER_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the other workers of a pipe get to notice that they have to stop, and to do so.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(9);
 
+const UNKNOWN_SCOPE: &str = "the pipe continues at the position of an earlier Pipe with its name, because the worker may not create a \
+    SelfSubjectReview: unless the Pipe was restored, reset it with `anabranch pipe move`";
+
 /// Settings of a worker.
 #[derive(Debug)]
 pub struct WorkerSettings {
@@ -143,7 +146,7 @@ impl Worker {
         Arc::clone(&self.reports)
     }
 
-    /// Runs pipes until `stop` is cancelled. Boxed, so that the crate of the program does not compile all pipes again.
+    /// Runs pipes until `stop` is cancelled. Boxed, so that the crate of the binary does not compile all pipes again.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(self.run_until(stop))
     }
@@ -253,7 +256,7 @@ impl Worker {
         for name in take.iter().take(CHANGES_MAX) {
             self.take(&pipes[name], &workers).await?;
         }
-        self.update_roles(&pipes);
+        self.update_roles(&pipes, &workers);
         let forgotten = self.liveness.forgotten().next();
         if let Some((key, beat)) = forgotten.map(|(key, beat)| (key.clone(), beat.clone())) {
             self.state.forget_worker(&key, beat).await?;
@@ -279,9 +282,14 @@ impl Worker {
             if !running.is_owner() {
                 is_current &= state.has_owner(name, workers);
             } else if let Some(held) = self.held.get_mut(name).filter(|_| is_current) {
-                let others = state.other_shares(name);
+                let mut others = state.other_shares(name);
                 let reported = others.iter().map(|(worker, it)| (*worker, it.is_some()));
                 let reported: Vec<_> = reported.collect();
+                for (worker, share) in &mut others {
+                    let is_silent =
+                        workers.late.contains(*worker) || !workers.all.contains(*worker);
+                    *share = share.filter(|_| !is_silent);
+                }
                 report.set_others(&others);
                 let seen = Observation {
                     now: self.looked,
@@ -303,12 +311,11 @@ impl Worker {
             {
                 membership.changed.notify_one();
             }
+            pass_on(&state, name, workers, &report);
             let order = state.replays.get(name);
             if running.replay.borrow().as_ref() != order {
                 running.replay.send_replace(order.cloned());
             }
-            report.skip(state.skipped.get(name));
-            report.set_has_old_workers(workers.has_old);
         }
         self.held.retain(|name, _| {
             let owner = state.leases.get(name).and_then(|it| it.owner.as_ref());
@@ -375,13 +382,26 @@ impl Worker {
     }
 
     /// A report outlasts its task, so that its counters do.
-    fn update_roles(&mut self, pipes: &Pipes) {
+    fn update_roles(&mut self, pipes: &Pipes, workers: &Workers) {
+        let mut waiting = BTreeSet::new();
+        for name in pipes.keys().filter(|it| !self.running.contains_key(*it)) {
+            let owner = self.seen.leases.get(name).and_then(|it| it.owner.as_ref());
+            if let Some(owner) = owner.filter(|it| workers.foreign.contains(*it)) {
+                let problem = format!(
+                    "the worker {owner}, which has other manifests, has a pipe with this name: stop it there"
+                );
+                self.report(name).stopped(Some(problem));
+                waiting.insert(name);
+            }
+        }
         let mut hurries = !self.draining.is_empty();
         self.lock_reports().retain(|name, report| {
             let role = if self.held.contains_key(name) || self.blocked.contains(name) {
                 PipeRole::Owner
             } else if self.running.contains_key(name) {
                 PipeRole::Member
+            } else if waiting.contains(name) {
+                PipeRole::Waiting
             } else {
                 PipeRole::None
             };
@@ -439,7 +459,10 @@ impl Worker {
             return self.state.remove_pipe(name, uid).await;
         }
         let before = state.leases.get(name);
-        let lease = next_lease(&self.id, &pipe.from, before, self.services.now());
+        let now = self.services.now();
+        let latest = (pipe.latest_at).or(pipe.created_at.filter(|_| before.is_none()));
+        let from = (pipe.from.as_str(), latest.map_or(now, |it| it.min(now)));
+        let lease = next_lease(&self.id, from, before, now);
         let is_paused = pipe.is_paused || state.paused.contains(name);
         let held = self.held.get(name).filter(|_| !is_paused);
         let chosen = held.map(|it| it.balancer.workers(name, &self.id, workers));
@@ -448,6 +471,9 @@ impl Worker {
         report.stopping();
         if held.is_none() {
             report.stopped(None);
+        }
+        if pipe.may_replace(uid) {
+            report.warning(name, UNKNOWN_SCOPE);
         }
         let takeover = Takeover {
             before: before.zip(state.stored_leases.get(name)),
@@ -483,8 +509,7 @@ impl Worker {
             report.set_others(&[]);
             report.stopped(None);
         }
-        report.skip(state.skipped.get(name));
-        report.set_has_old_workers(workers.has_old);
+        pass_on(state, name, workers, &report);
         let stop = CancellationToken::new();
         let (replay, orders) = watch::channel(state.replays.get(name).cloned());
         let is_paused = state.paused.contains(name);
@@ -498,6 +523,7 @@ impl Worker {
             lease: lease.clone(),
             state: self.state.clone(),
             services: Arc::clone(&self.services),
+            report: Arc::clone(&report),
         };
         let task = if configured.pipe.is_paused || is_paused {
             report.paused();
@@ -542,4 +568,11 @@ impl Worker {
     fn lock_reports(&self) -> MutexGuard<'_, BTreeMap<String, Arc<PipeReport>>> {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Tells the tasks of a pipe what users and other workers have stored.
+fn pass_on(state: &SharedState, pipe: &str, workers: &Workers, report: &PipeReport) {
+    report.skip(state.skipped.get(pipe));
+    report.set_has_old_workers(workers.has_old);
+    (report.letters).raise(state.replay_ends.get(pipe).copied().unwrap_or(0));
 }

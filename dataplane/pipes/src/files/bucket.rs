@@ -61,6 +61,21 @@ impl Bucket {
         Ok(bucket)
     }
 
+    /// The same store with other names for its files.
+    pub(super) fn renamed(
+        &self,
+        prefix: &str,
+        (format, compression): (FileFormat, Compression),
+    ) -> Self {
+        Self {
+            store: self.store.clone(),
+            prefix: prefix.to_owned(),
+            pipe: self.pipe.clone(),
+            format,
+            compression,
+        }
+    }
+
     /// How long the folders of fields may be together.
     pub(super) fn folder_bytes_max(&self) -> usize {
         let used = self.path("", "").as_ref().len() + NAME_BYTES_MAX + TIME_BYTES_MAX;

@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{IcebergTarget, Mapping};
+use anabranch_domain::with_causes;
 use async_trait::async_trait;
 use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::TableMetadata;
@@ -23,7 +24,7 @@ use crate::batch::{Batch, Origin, UserRecord};
 use crate::connection::{CatalogToken, Connector, cause, connection_failure};
 use crate::decode::RecordError;
 use crate::mapping::UnmappedFields;
-use crate::targets::{Capabilities, DeliveryError, Target, describe};
+use crate::targets::{Capabilities, DeliveryError, Target};
 
 #[derive(Debug)]
 pub(crate) struct IcebergTable {
@@ -192,6 +193,6 @@ fn failure(table: &str, error: &Error) -> DeliveryError {
         ),
         ErrorKind::FeatureUnsupported => DeliveryError::Configuration(error.message().to_owned()),
         // With the status and the response of the catalog.
-        _ => connection_failure(error, describe(error)),
+        _ => connection_failure(error, with_causes(error)),
     }
 }

@@ -168,7 +168,7 @@ impl Type {
     }
 
     fn holds(&self, text: &str, is_fixed: bool) -> bool {
-        // Whoever writes `10.0` will also write `10.5`.
+        // A producer that writes `10.0` will also write `10.5`.
         let is_integer = || is_fixed || !text.contains(['.', 'e', 'E']);
         let number = || Number::parse(text);
         match self {

@@ -15,6 +15,7 @@ mod iceberg_files;
 mod iceberg_partitions;
 mod iceberg_storage;
 mod inference;
+mod naming;
 mod parquet_columns;
 mod partition;
 mod prepared;

@@ -78,9 +78,13 @@ impl RedshiftTable {
         Ok(Arc::clone(&known))
     }
 
+    /// Compares only the name of the file, because the prefix may have changed since the load.
     async fn is_loaded(&self, client: &Client, path: &str) -> Result<bool, DeliveryError> {
-        let [pipe, file] = [&self.pipe, path].map(quote_text);
-        let known = format!("SELECT 1 FROM anabranch_files WHERE pipe = {pipe} AND file = {file}");
+        let name = &path[path.rfind(&format!("{}-", self.pipe)).unwrap_or(0)..];
+        let ([pipe, file], length) = ([&self.pipe, name].map(quote_text), name.chars().count());
+        let known = format!(
+            "SELECT 1 FROM anabranch_files WHERE pipe = {pipe} AND RIGHT(file, {length}) = {file}"
+        );
         Ok(!query(client, &known).await?.is_empty())
     }
 

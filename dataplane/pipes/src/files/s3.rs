@@ -1,21 +1,20 @@
 //! Files in Amazon S3 and stores with its API. A batch becomes one file in each folder.
 
-use std::collections::{BTreeMap, btree_map};
 use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{Compression, FileFormat, S3Target};
 use async_trait::async_trait;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use object_store::path::Path;
+use serde_json::Value;
 
 use super::bucket::Bucket;
 use super::earlier::EarlierFiles;
 use super::encoding::{Content, line};
+use super::naming::Naming;
 use super::parquet_columns::ParquetColumns;
-use super::partition::Partitioner;
 use super::{CAPABILITIES, concurrency};
-use crate::batch::{Batch, Origin, UserRecord};
+use crate::batch::{Batch, UserRecord};
 use crate::connection::Connector;
 use crate::decode::RecordError;
 use crate::mapping::{AddedFields, UnmappedFields};
@@ -23,8 +22,7 @@ use crate::targets::{Capabilities, DeliveryError, ShardStates, Target};
 
 #[derive(Debug)]
 pub(crate) struct S3Files {
-    bucket: Bucket,
-    partitioner: Partitioner,
+    naming: Naming,
     format: Format,
     earlier: EarlierFiles,
     unmapped: UnmappedFields,
@@ -36,8 +34,6 @@ enum Format {
     Lines(Arc<AddedFields>),
     Parquet(Box<ParquetColumns>),
 }
-
-type File<'a> = (Path, Vec<&'a UserRecord>);
 
 impl S3Files {
     pub(crate) async fn open(
@@ -61,38 +57,12 @@ impl S3Files {
         let encoding = (settings.format, settings.compression.unwrap_or(compression));
         let bucket = Bucket::new(&pipe.name, &settings.location, encoding, connector)?;
         Ok(Self {
-            partitioner: Partitioner::new(settings, &pipe.mapping, bucket.folder_bytes_max()),
-            bucket,
+            naming: Naming::new(pipe, settings, encoding.1, &bucket),
             format,
             earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
     }
-
-    fn files<'a>(&self, batch: &Batch<'a>, name: &str) -> Result<Vec<File<'a>>, DeliveryError> {
-        if batch.origin == Origin::ResumedFromOldPaths {
-            let folders = group(batch.records, |it| self.partitioner.old_folder(it))?;
-            let files = folders.map(|(folder, all)| (self.bucket.old_path(&folder, name), all));
-            return Ok(files.collect());
-        }
-        let partitions = group(batch.records, |it| self.partitioner.partition(it))?;
-        let path = |partition| self.bucket.path(&self.partitioner.folder(&partition), name);
-        Ok(partitions
-            .map(|(partition, all)| (path(partition), all))
-            .collect())
-    }
-}
-
-fn group<K: Ord>(
-    records: &[UserRecord],
-    key: impl Fn(&UserRecord) -> Result<K, RecordError>,
-) -> Result<btree_map::IntoIter<K, Vec<&UserRecord>>, DeliveryError> {
-    let mut groups = BTreeMap::<K, Vec<_>>::new();
-    for (offset, record) in records.iter().enumerate() {
-        let key = key(record).map_err(|error| DeliveryError::found(offset, error))?;
-        groups.entry(key).or_default().push(record);
-    }
-    Ok(groups.into_iter())
 }
 
 #[async_trait]
@@ -102,7 +72,7 @@ impl Target for S3Files {
     }
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
-        self.partitioner.partition(record)?;
+        self.naming.partitioner.partition(record)?;
         match &self.format {
             Format::Raw => {}
             Format::Lines(added) => drop(line(added, record)?),
@@ -117,10 +87,11 @@ impl Target for S3Files {
             Format::Lines(added) => Content::Lines(Arc::clone(added)),
             Format::Parquet(columns) => Content::Parquet(columns.table().await?),
         };
-        let files = self.files(batch, batch.name)?;
+        let files = self.naming.files(batch).await?;
         let puts = stream::iter(0..files.len()).map(|index| {
             let (path, records) = &files[index];
-            self.bucket
+            self.naming
+                .bucket
                 .put(path, &content, records, batch.origin)
                 .boxed()
         });
@@ -129,16 +100,24 @@ impl Target for S3Files {
             .await
     }
 
+    fn layout(&self) -> Option<Value> {
+        Some(self.naming.stored())
+    }
+
+    async fn find_earlier_files(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        self.naming.files(batch).await.map(drop)
+    }
+
     async fn has_file(&self, batch: &Batch<'_>) -> Result<bool, DeliveryError> {
-        let Some((path, _)) = self.files(batch, batch.name).unwrap_or_default().pop() else {
-            return Ok(false);
-        };
-        let look_up = async { Ok(self.bucket.has(&path).await? == Some(true)) };
-        self.earlier.has(path.as_ref(), look_up).await
+        self.naming.has_file(batch, &self.earlier).await
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        let files = self.files(batch, "TIME")?;
+        let batch = Batch {
+            name: "TIME",
+            ..*batch
+        };
+        let files = self.naming.files(&batch).await?;
         let paths: Vec<&str> = files.iter().map(|(path, _)| path.as_ref()).collect();
         Ok(format!("write it to {}", paths.join(", ")))
     }

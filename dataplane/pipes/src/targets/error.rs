@@ -1,7 +1,5 @@
 //! Why a target did not take records. The type alone decides what the engine does.
 
-pub(crate) use anabranch_domain::with_causes as describe;
-
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DeliveryError {
     /// Records are at fault. They are retried, and then dead-lettered or reported as blocking.
@@ -13,6 +11,9 @@ pub(crate) enum DeliveryError {
     /// The same after the target has confirmed this many records from the start of the batch.
     #[error("{1}")]
     TargetAfter(usize, String),
+    /// The same if only the place of the next record is unavailable, such as its dated index. A user can skip that record.
+    #[error("{1}")]
+    Held(usize, String),
     /// The batch waits as well, and the text says what to change.
     #[error("{0}")]
     Configuration(String),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anabranch_crds::desired_pipe::DesiredPipe;
 use anabranch_crds::pipe;
+use anabranch_domain::with_causes;
 use async_trait::async_trait;
 use bytes::Bytes;
 use reqwest::{RequestBuilder, StatusCode};
@@ -13,7 +14,7 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::{Capabilities, DeliveryError, Rejection, Target, Unit, describe, shorten};
+use super::{Capabilities, DeliveryError, Rejection, Target, Unit, shorten};
 use crate::batch::{Batch, Source, UserRecord};
 use crate::environment::Environment;
 use crate::function::{
@@ -249,7 +250,7 @@ pub(super) fn rejected_records(batch: &Batch<'_>, response: &[u8]) -> Option<Rej
 }
 
 fn unreachable(error: &reqwest::Error) -> DeliveryError {
-    DeliveryError::Target(describe(error))
+    DeliveryError::Target(with_causes(error))
 }
 
 #[async_trait]

@@ -27,7 +27,7 @@ use serde_json::Value;
 use crate::batch::{Batch, Checkpoint, UserRecord};
 use crate::decode::RecordError;
 
-pub(crate) use error::{DeliveryError, Rejection, describe, shorten};
+pub(crate) use error::{DeliveryError, Rejection, shorten};
 pub(crate) use open::{open, open_transform};
 pub(crate) use opensearch::{DOCUMENTS, VERSIONS};
 pub(crate) use stream::StreamTarget;
@@ -123,8 +123,19 @@ pub(crate) trait Target: Debug + Send + Sync {
         Ok(false)
     }
 
+    /// The settings that decide which file a record goes to. See [`Batch::layouts`].
+    fn layout(&self) -> Option<Value> {
+        None
+    }
+
+    /// For a resumed batch whose last layout is another one: fails if the target cannot tell which records it has. The layout is
+    /// stored only after that, so that the user can go back to the last one.
+    async fn find_earlier_files(&self, _batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        Ok(())
+    }
+
     /// For the one record of a resumed batch of files, which [`Self::check`] rejects: whether the target has its file. The
-    /// earlier worker has then delivered the record by its own rules, or given it up.
+    /// earlier worker has then delivered the record by its own rules, or dead-lettered it.
     async fn has_file(&self, _batch: &Batch<'_>) -> Result<bool, DeliveryError> {
         Ok(false)
     }

@@ -5,6 +5,7 @@
 
 mod former_ids;
 mod response;
+mod tombstones;
 mod versions;
 
 use std::borrow::Cow;
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 
 pub(crate) use self::former_ids::DOCUMENTS;
 use self::former_ids::FormerIds;
+use self::tombstones::{LIFETIME_MIN, SHARD_TIMEOUT, Tombstones};
 pub(crate) use self::versions::VERSIONS;
 use self::versions::Versions;
 use super::one_by_one::after;
@@ -52,6 +54,8 @@ pub(crate) struct OpenSearchTarget {
     upsert: Option<(Upsert, Vec<FieldPath>)>,
     /// For `upsert`.
     versions: Versions,
+    /// For `upsert.deleteWhen`.
+    tombstones: Option<Tombstones>,
     /// For a pipe that release 743f1a3 has begun, which had neither `upsert` nor `indexDate`.
     former_ids: Option<FormerIds>,
 }
@@ -84,11 +88,16 @@ impl OpenSearchTarget {
     ) -> Result<Self, DeliveryError> {
         let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
         let date = settings.index_date.as_ref();
-        let endpoint = endpoint(settings, connector)?;
+        let mut endpoint = endpoint(settings, connector)?;
+        let deletes = (settings.upsert.as_ref()).is_some_and(|it| !it.delete_when.is_empty());
+        if deletes {
+            endpoint = endpoint.sibling(&format!("_bulk?{SHARD_TIMEOUT}"));
+        }
         let is_former = connector.is_former_pipe && upsert.is_none() && date.is_none();
         Ok(Self {
             former_ids: is_former.then(|| FormerIds::new(state.clone(), &endpoint)),
             versions: Versions::new(state, &pipe.name, states),
+            tombstones: deletes.then(|| Tombstones::new(&endpoint)),
             endpoint,
             dated_index: date
                 .map(|date| DatedIndex::new(&settings.index, date))
@@ -145,16 +154,27 @@ impl OpenSearchTarget {
         response::results(&response, count)
     }
 
+    /// How long after a moment at which the worker had its lease an upsert may leave.
+    async fn send_timeout(&self) -> Result<Duration, DeliveryError> {
+        Ok(match &self.tombstones {
+            Some(tombstones) => TIMEOUT.min(tombstones.lifetime().await? / 3),
+            None => LIFETIME_MIN,
+        })
+    }
+
     /// A conflict confirms nothing. Another shard has the key too, or this worker has lost its lease and gets no new version.
     async fn send_upserts(
         &self,
         batch: &Batch<'_>,
         operations: &[Operation],
     ) -> Result<(), DeliveryError> {
+        let send_timeout = self.send_timeout().await?;
         for _ in 0..CONFLICTS_MAX {
-            let (version, send_by) = self.versions.next(batch.shard_key).await?;
+            let (version, confirmed) = self.versions.next(batch.shard_key).await?;
             let body = body(batch, operations, &HashMap::new(), Some(version));
-            let results = self.bulk(body, operations.len(), Some(send_by)).await?;
+            let results = self
+                .bulk(body, operations.len(), Some(confirmed + send_timeout))
+                .await?;
             if !results.contains(&Err(DeliveryError::Superseded)) {
                 return outcome(operations, results);
             }
@@ -212,6 +232,7 @@ impl Target for OpenSearchTarget {
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        self.send_timeout().await?;
         let body = body(batch, &self.operations(batch)?, &HashMap::new(), None);
         let body = String::from_utf8_lossy(&body).trim().replace('\n', " ");
         Ok(format!("POST {} {body}", self.endpoint.name()))
@@ -374,6 +395,17 @@ fn outcome(
             Err(DeliveryError::Record(rejection)) => {
                 rejected_keys.extend(key);
                 rejected.push((offset, rejection.reason().to_owned()));
+            }
+            // Without dated indexes, no other record could pass either.
+            Err(DeliveryError::Held(_, reason)) if operation.index.is_some() => {
+                return Err(match rejected.into_iter().next() {
+                    Some((first, reason)) => DeliveryError::Record(Rejection::From(first, reason)),
+                    None => DeliveryError::Held(offset, reason),
+                });
+            }
+            Err(DeliveryError::Held(_, reason)) => {
+                let confirmed = rejected.first().map_or(offset, |it| it.0);
+                return Err(after(confirmed, DeliveryError::Target(reason)));
             }
             Err(error) => return Err(after(rejected.first().map_or(offset, |it| it.0), error)),
             Ok(()) => {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anabranch_crds::pipe::Mapping;
 use anabranch_crds::{DesiredPipe, pipe};
+use anabranch_domain::with_causes;
 use anabranch_wire::versioned_json::Unreadable;
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -24,8 +25,8 @@ use tokio_postgres::{Client, Error};
 
 use self::table::{Row, Statement, Table, TableColumn};
 use super::upsert::Upsert;
-use super::{Capabilities, Confirmation, DeliveryError, Rejection, Target, describe};
-use crate::batch::{Batch, Checkpoint, Prepared, UserRecord, is_replay_key};
+use super::{Capabilities, Confirmation, DeliveryError, Rejection, Target};
+use crate::batch::{Batch, Checkpoint, Prepared, UserRecord};
 use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
 use crate::decode::RecordError;
 use crate::mapping::UnmappedFields;
@@ -252,7 +253,9 @@ impl PostgresTarget {
         };
         let unreadable = |error: &dyn std::error::Error| {
             let name = format!("the row {shard_key} of anabranch_positions");
-            DeliveryError::Configuration(Unreadable::content(&name, &describe(error)).to_string())
+            DeliveryError::Configuration(
+                Unreadable::content(&name, &with_causes(error)).to_string(),
+            )
         };
         let position: String = row.try_get(0).map_err(|it| unreadable(&it))?;
         let checkpoint = position
@@ -262,11 +265,10 @@ impl PostgresTarget {
         Ok(Some(checkpoint))
     }
 
-    /// Whether the database lacks a position that it has had. Those of replays do not count: a restart repeats no replay.
+    /// Whether the database lacks a position that it has had, also one of a replay.
     async fn is_behind(&self, client: &Client) -> Result<bool, DeliveryError> {
         // Before the query, so that the database has committed them all.
-        let mut known = lock(&self.positions).clone();
-        known.retain(|shard_key, _| !is_replay_key(shard_key));
+        let known = lock(&self.positions).clone();
         if known.is_empty() {
             return Ok(false);
         }

@@ -250,12 +250,23 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
         return Ok(Outcome::Done);
     }
     let rows = pipes.into_iter().map(|pipe| {
-        let state = format!("{}{}", mark(pipe.level), pipe.state);
+        let state = format!("{}{}", mark(pipe.level), one_line(&pipe.state));
         let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
         vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state]
     });
     print_line(&table(&["PIPE", "STREAM", "TO", "RATE", "STATE"], rows))?;
     Ok(Outcome::Done)
+}
+
+/// The error of a target can be a whole document. What to do is at its end.
+fn one_line(state: &str) -> String {
+    const KEPT_CHARS: usize = 150;
+    let words: Vec<_> = state.split_whitespace().collect();
+    let mut chars: Vec<_> = words.join(" ").chars().collect();
+    if chars.len() > 2 * KEPT_CHARS {
+        chars.splice(KEPT_CHARS..chars.len() - KEPT_CHARS, ['…']);
+    }
+    chars.into_iter().collect()
 }
 
 pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {

@@ -5,6 +5,7 @@
 //!
 //! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
 
+mod replays;
 mod stories;
 mod targets;
 mod world;
@@ -23,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::targets::{Document, Fate};
 use self::world::{KEYS, Link, World, chance, shard_id, up_to};
-use super::Worker;
 use super::budget::Budget;
+use super::{Reports, Worker};
 use crate::configured::ConfiguredPipe;
 use crate::state::PipeState;
 
@@ -146,6 +147,8 @@ struct Simulation {
     pipes: watch::Sender<Vec<Arc<ConfiguredPipe>>>,
     workers: Vec<Process>,
     started: u32,
+    /// Those of all workers so far.
+    reports: Vec<Reports>,
     put: Vec<Document>,
 }
 
@@ -156,6 +159,7 @@ impl Simulation {
             pipes: watch::channel(vec![scenario.pipe()]).0,
             workers: Vec::new(),
             started: 0,
+            reports: Vec::new(),
             put: Vec::new(),
         }
     }
@@ -189,6 +193,7 @@ impl Simulation {
         let names = (group.to_owned(), id.clone());
         let budget = Budget::new(if fastrand::bool() { 1 << 30 } else { 2_000 });
         let worker = Worker::with(names, pipes, state, link, budget);
+        self.reports.push(worker.reports());
         let stop = CancellationToken::new();
         let task = tokio::spawn(worker.run(stop.clone()));
         let is_usual = group == "g" && !is_old;
@@ -283,6 +288,9 @@ impl Simulation {
         self.settle(Self::check_leftovers).await?;
         self.check_records()?;
         self.check_ends()?;
+        if self.expired() > 0 {
+            return Err("records are reported as expired, and none has".to_owned());
+        }
         self.check_order()
     }
 
@@ -292,6 +300,15 @@ impl Simulation {
             sleep(Duration::from_secs(10)).await;
         }
         check(self)
+    }
+
+    /// The records that the workers have counted as expired.
+    fn expired(&self) -> u64 {
+        let of_worker = |reports: &Reports| {
+            let reports = reports.lock().expect("no panic");
+            reports.values().map(|it| it.expired_records()).sum::<u64>()
+        };
+        self.reports.iter().map(of_worker).sum()
     }
 
     /// The IDs in the order in which the target has taken them.
@@ -448,6 +465,10 @@ impl Simulation {
     }
 }
 
+fn is_night() -> bool {
+    std::env::var("ANABRANCH_NIGHTLY").is_ok_and(|it| !it.is_empty())
+}
+
 fn in_paused_time<T>(seed: u64, run: impl Future<Output = T>) -> T {
     fastrand::seed(seed);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -469,8 +490,7 @@ fn simulate(seed: u64) -> Result<(Vec<u32>, Option<Kind>), String> {
 
 #[test]
 fn every_record_arrives_despite_faults() {
-    let is_night = std::env::var("ANABRANCH_NIGHTLY").is_ok_and(|it| !it.is_empty());
-    let default = if is_night { "1..2000" } else { "1..100" };
+    let default = if is_night() { "1..2000" } else { "1..100" };
     let seeds = std::env::var("PIPE_SEEDS").unwrap_or_else(|_| default.to_owned());
     let (first, last) = seeds.split_once("..").unwrap_or((&seeds, &seeds));
     let [first, last] = [first, last].map(|it| it.parse::<u64>().expect("FIRST..LAST"));

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_wire::Aggregate;
+use anabranch_wire::shapes::Record;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -155,6 +157,53 @@ fn only_a_pipe_that_is_created_again_starts_again() {
             }
             let expected = simulation.put.len() * copies;
             assert_eq!(simulation.delivered().len(), expected, "{uid}");
+        });
+    }
+}
+
+#[test]
+fn records_that_expire_during_a_pause_are_counted_once_despite_faults() {
+    for seed in 1..=10 {
+        in_paused_time(seed, async {
+            let mut simulation = simulation(Kind::Database);
+            let world = Arc::clone(&simulation.world);
+            (world.facts().state).insert("paused/p".to_owned(), json!(true));
+            simulation.put_for(10).await;
+            // These are not the pipe's.
+            world.facts().shards[0].expired = 2;
+            world.facts().has_faults = true;
+            simulation.start_worker();
+            let has_origin = |it: &Simulation| {
+                let is_stored = !it.entry("origin/p").is_null();
+                is_stored
+                    .then_some(())
+                    .ok_or_else(|| "no origin".to_owned())
+            };
+            simulation.expect(has_origin).await;
+            world.reshard(4);
+            // The start of a shard, all of a closed and of an open one, and nothing.
+            let mut expired = 0;
+            for (shard, left) in world.facts().shards.iter_mut().zip([5, 0, 0]) {
+                expired += shard.records.len() - left - shard.expired;
+                shard.expired = shard.records.len() - left;
+            }
+            world.facts().state.remove("paused/p");
+            sleep(Duration::from_mins(1)).await;
+            world.facts().has_faults = false;
+            simulation.put_for(2).await;
+            simulation.expect(Simulation::check_layout).await;
+            sleep(Duration::from_mins(1)).await;
+            simulation.restart_workers();
+            sleep(Duration::from_mins(1)).await;
+            assert_eq!(simulation.expired(), expired as u64, "seed {seed}");
+            let documents =
+                |it: &Record| Aggregate::parse(&it.data).map_or(1, |it| it.records().count());
+            let shards = std::mem::take(&mut world.facts().shards);
+            let kept = shards.iter().flat_map(|it| &it.records[it.expired..]);
+            assert_eq!(
+                simulation.delivered().len(),
+                kept.map(documents).sum::<usize>()
+            );
         });
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Kind;
 use super::world::{Facts, World, chance};
 use crate::batch::{Batch, Checkpoint, UserRecord};
-use crate::dead_letters::{DeadLetters, Failure, Letters};
+use crate::dead_letters::{DeadLetter, DeadLetters, Failure, Letters};
 use crate::decode::RecordError;
 use crate::engine::services::Outputs;
 use crate::targets::{
@@ -55,6 +55,9 @@ pub(super) struct Received {
     /// Each request that had an effect.
     pub(super) writes: Vec<Write>,
     pub(super) dead_letters: BTreeSet<u32>,
+    letters: Vec<DeadLetter>,
+    /// Whether the function and the target take all documents by now.
+    pub(super) is_repaired: bool,
     /// The documents in each last call of a window, by shard and start.
     pub(super) windows: BTreeMap<(String, i64), BTreeSet<Vec<u32>>>,
 }
@@ -122,11 +125,22 @@ impl Simulated {
         self.shards.lock().expect("no panic")
     }
 
+    fn fate(&self, document: Document) -> Fate {
+        match document.fate {
+            Fate::FailsCheck | Fate::FailsSend | Fate::FailsTransform
+                if self.world.facts().received.is_repaired =>
+            {
+                Fate::Good
+            }
+            fate => fate,
+        }
+    }
+
     /// How many documents the target takes, and its answer.
     fn judge(&self, documents: &[Document]) -> (usize, Result<(), DeliveryError>) {
         let (scenario, reason) = (self.world.scenario, "bad".to_owned());
         let bad = documents.iter().enumerate();
-        let bad = bad.filter(|(_, it)| it.fate == Fate::FailsSend);
+        let bad = bad.filter(|(_, it)| self.fate(**it) == Fate::FailsSend);
         let bad: Vec<_> = bad.map(|(offset, _)| (offset, reason.clone())).collect();
         let Some(&(first, _)) = bad.first() else {
             let is_throttled = self.world.facts().has_faults && chance(50);
@@ -184,7 +198,7 @@ impl Target for Simulated {
     }
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
-        match document(record).fate {
+        match self.fate(document(record)) {
             Fate::FailsCheck => Err(RecordError::NoColumn),
             _ => Ok(()),
         }
@@ -288,7 +302,7 @@ impl Transform for Simulated {
         self.call(|_| ()).await?;
         let results = batch.records.iter().map(|record| {
             let first = document(record);
-            match first.fate {
+            match self.fate(first) {
                 Fate::FailsTransform => Transformed::Failed("bad".to_owned()),
                 Fate::Dropped => Transformed::Dropped,
                 Fate::Doubled => {
@@ -305,12 +319,30 @@ impl Transform for Simulated {
 
 #[async_trait]
 impl DeadLetters for Simulated {
-    async fn put(&self, batch: &Batch<'_>, _: Failure<'_>) -> Result<(), DeliveryError> {
+    async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
         let ids: Vec<_> = batch.records.iter().map(|it| document(it).id).collect();
-        self.call(|it| it.dead_letters.extend(ids)).await
+        let records = batch.records.iter().map(|it| UserRecord {
+            is_last: false,
+            ..it.clone()
+        });
+        let letter = DeadLetter {
+            pipe: batch.source.pipe.clone(),
+            stream_arn: batch.source.stream_arn.clone(),
+            time: failure.time,
+            stage: failure.stage,
+            records: records.collect(),
+        };
+        let putting = self.call(|it| {
+            it.dead_letters.extend(ids);
+            it.letters.push(letter);
+        });
+        putting.await
     }
 
-    fn read(&self, _: &str, _: Range<i64>) -> Letters {
-        futures_util::stream::empty().boxed()
+    fn read(&self, _: &str, time: Range<i64>) -> Letters {
+        let mut letters = self.world.facts().received.letters.clone();
+        letters.retain(|it| time.contains(&it.time));
+        fastrand::shuffle(&mut letters);
+        futures_util::stream::iter(letters).map(Ok).boxed()
     }
 }

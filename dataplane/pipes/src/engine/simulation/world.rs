@@ -7,8 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
+use anabranch_domain::{SequenceNumber, ShardId};
 use anabranch_wire::pipe_state::PipeEntries;
-use anabranch_wire::shapes::{ChildShard, HashKeyRange, Record, Shard, StreamDescriptionSummary};
+use anabranch_wire::shapes::{
+    ChildShard, HashKeyRange, Record, SequenceNumberRange, Shard, StreamDescriptionSummary,
+};
 use anabranch_wire::{Blob, Text, Timestamp};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
@@ -28,6 +31,8 @@ use crate::targets::{DeliveryError, ShardStates};
 /// Partition keys are the numbers below this one, and are their own hash keys.
 pub(super) const KEYS: u32 = 12;
 const START_MILLIS: i64 = 1_767_312_000_000;
+/// The first shards are old enough for expired records.
+const CREATED_MILLIS: i64 = START_MILLIS - 7_200_000;
 /// That of the real client.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -57,7 +62,10 @@ pub(super) struct Facts {
 pub(super) struct StreamShard {
     pub(super) keys: Range<u32>,
     parents: Vec<usize>,
+    created: i64,
     pub(super) records: Vec<Record>,
+    /// How many of them have expired.
+    pub(super) expired: usize,
     pub(super) is_closed: bool,
     pub(super) has_expired: bool,
 }
@@ -68,6 +76,14 @@ pub(super) fn shard_id(index: usize) -> String {
 
 fn shard_index(id: &str) -> usize {
     id["shardId-".len()..].parse().expect("a shard ID")
+}
+
+fn number_of(index: usize) -> ShardId {
+    ShardId::new(index.try_into().expect("few")).expect("few")
+}
+
+fn time(millis: i64) -> anabranch_domain::Timestamp {
+    anabranch_domain::Timestamp::from_millis(millis.unsigned_abs())
 }
 
 /// True with a probability of `per_mille`.
@@ -83,7 +99,7 @@ impl World {
     pub(super) fn new(scenario: Scenario) -> Arc<Self> {
         let mut facts = Facts::default();
         for first in (0..KEYS).step_by(3) {
-            facts.add_shard(first..first + 3, Vec::new());
+            facts.add_shard(first..first + 3, Vec::new(), CREATED_MILLIS);
         }
         Arc::new(Self {
             scenario,
@@ -106,8 +122,10 @@ impl World {
         let mut shards = facts.shards.iter_mut().enumerate();
         let found = shards.find(|(_, it)| !it.is_closed && it.keys.contains(&key));
         let (index, shard) = found.expect("the open shards have all keys");
+        let (created, ordinal) = (time(shard.created), shard.records.len() as u64);
+        let number = SequenceNumber::record(created, number_of(index), ordinal, time(self.now()));
         shard.records.push(Record {
-            sequence_number: Text::from(format!("1{index:03}{:06}", shard.records.len())),
+            sequence_number: Text::from(number.to_string()),
             approximate_arrival_timestamp: Some(Timestamp(self.now())),
             data,
             partition_key: Some(Text::from(key.to_string())),
@@ -128,10 +146,10 @@ impl World {
         facts.shards[left].is_closed = true;
         facts.shards[right].is_closed = true;
         if left == right {
-            facts.add_shard(keys.start..key, vec![left]);
-            facts.add_shard(key..keys.end, vec![left]);
+            facts.add_shard(keys.start..key, vec![left], self.now());
+            facts.add_shard(key..keys.end, vec![left], self.now());
         } else {
-            facts.add_shard(keys, vec![left, right]);
+            facts.add_shard(keys, vec![left, right], self.now());
         }
         self.changed.notify_waiters();
     }
@@ -168,10 +186,11 @@ impl World {
 }
 
 impl Facts {
-    fn add_shard(&mut self, keys: Range<u32>, parents: Vec<usize>) {
+    fn add_shard(&mut self, keys: Range<u32>, parents: Vec<usize>, created: i64) {
         self.shards.push(StreamShard {
             keys,
             parents,
+            created,
             ..StreamShard::default()
         });
     }
@@ -184,6 +203,14 @@ impl Facts {
             parent_shard_id: shard.parents.first().copied().map(shard_id),
             adjacent_parent_shard_id: shard.parents.get(1).copied().map(shard_id),
             hash_key_range: shard.hash_keys(),
+            sequence_number_range: SequenceNumberRange {
+                starting_sequence_number: SequenceNumber::starting(
+                    time(shard.created),
+                    number_of(index),
+                )
+                .to_string(),
+                ending_sequence_number: None,
+            },
             ..Shard::default()
         });
         listed.collect()
@@ -192,6 +219,7 @@ impl Facts {
     /// The next event of a subscription that has sent the records before `next`.
     fn event(&self, index: usize, next: &mut usize) -> Option<ShardEvent> {
         let shard = &self.shards[index];
+        *next = shard.expired.max(*next);
         let records = shard.records.iter().skip(*next);
         let records: Vec<_> = records.take(fastrand::usize(1..12)).cloned().collect();
         *next += records.len();
@@ -221,12 +249,16 @@ impl StreamShard {
 
 /// The index of the record at `position`.
 fn ordinal(position: &Position) -> usize {
-    let of = |number: &str| number[4..].parse::<usize>().expect("a sequence number");
+    let of = |number: &str| index_of(number.parse().expect("a sequence number"));
     match position {
         Position::At(number) => of(number),
         Position::After(number) => of(number) + 1,
         _ => 0,
     }
+}
+
+fn index_of(number: SequenceNumber) -> usize {
+    number.ordinal().try_into().expect("few")
 }
 
 /// The world as one worker reaches it.
@@ -364,7 +396,49 @@ impl Services for Link {
         position: &Position,
     ) -> Result<bool, CallError> {
         let (shard, next) = (shard_index(shard), ordinal(position));
-        let answer = self.call(move |facts| facts.shards[shard].records.len() <= next);
+        let answer = self.call(move |facts| {
+            let shard = &facts.shards[shard];
+            shard.records.len() <= next.max(shard.expired)
+        });
+        answer.await
+    }
+
+    async fn ordinal_at(
+        &self,
+        _: &str,
+        shard: &str,
+        position: &Position,
+    ) -> Result<Option<u64>, CallError> {
+        let (shard, next) = (shard_index(shard), ordinal(position));
+        let answer = self.call(move |facts| {
+            let shard = &facts.shards[shard];
+            let next = next.max(shard.expired);
+            (!shard.is_closed || next < shard.records.len()).then_some(next as u64)
+        });
+        answer.await
+    }
+
+    async fn oldest(&self, _: &str, shard: &str) -> Result<Option<SequenceNumber>, CallError> {
+        let shard = shard_index(shard);
+        let answer = self.call(move |facts| {
+            let shard = &facts.shards[shard];
+            shard
+                .records
+                .get(shard.expired)?
+                .sequence_number
+                .parse()
+                .ok()
+        });
+        answer.await
+    }
+
+    async fn accepts(&self, _: &str, number: SequenceNumber) -> Result<bool, CallError> {
+        let (shard, index) = (shard_index(&number.shard().to_string()), index_of(number));
+        let answer = self.call(move |facts| {
+            let shard = &facts.shards[shard];
+            let is_same = |it: &Record| it.sequence_number.as_str() == number.to_string();
+            index < shard.expired || shard.records.get(index).is_some_and(is_same)
+        });
         answer.await
     }
 

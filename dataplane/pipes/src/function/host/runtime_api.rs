@@ -58,7 +58,7 @@ async fn next(
         Some((call, deadline, trace))
     });
     let Some((call, deadline, trace)) = host.closed.run_until_cancelled(taking).await else {
-        // Otherwise the process would wait for ever, and miss a new pipe at this port.
+        // Otherwise the process would keep waiting, and miss a new pipe at this port.
         return error_response(StatusCode::GONE, "PipeStopped", "the pipe has stopped");
     };
     Response::builder()

@@ -80,7 +80,11 @@ impl Item {
         let is_about_index =
             !kind.contains("pars") && INDEX_ERRORS.iter().any(|it| message.contains(it));
         Err(match (self.status, kind) {
-            (_, "index_closed_exception" | "cluster_block_exception") => {
+            // With 429, the block is that of a full disk, and ends by itself.
+            (_, "index_closed_exception") | (403, "cluster_block_exception") => {
+                DeliveryError::Held(0, format!("{message} (index {})", self.index))
+            }
+            (_, "cluster_block_exception") => {
                 DeliveryError::Target(format!("{message} (index {})", self.index))
             }
             (400, _) if !is_about_index => DeliveryError::rejected(message),
@@ -166,8 +170,9 @@ mod tests {
                 "maximum shards open",
                 "configuration",
             ),
-            ("create", 400, "index_closed_exception", "closed", "target"),
-            ("create", 403, "cluster_block_exception", "", "target"),
+            ("create", 400, "index_closed_exception", "closed", "held"),
+            ("create", 403, "cluster_block_exception", "", "held"),
+            ("create", 429, "cluster_block_exception", "", "target"),
             ("create", 403, "security_exception", "", "configuration"),
             ("create", 429, "rejected_execution_exception", "", "target"),
         ] {
@@ -184,6 +189,7 @@ mod tests {
                 Err(DeliveryError::Record(_)) => "record",
                 Err(DeliveryError::Configuration(_)) => "configuration",
                 Err(DeliveryError::Superseded) => "conflict",
+                Err(DeliveryError::Held(..)) => "held",
                 Err(_) => "target",
             };
             assert_eq!(class, expected, "{action} {status} {kind}");

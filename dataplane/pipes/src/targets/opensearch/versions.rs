@@ -6,8 +6,8 @@
 //! **Invariant:** a request has a higher version than all earlier requests of its shard and of the shard's ancestors, from any
 //! worker. No clock decides that.
 //!
-//! OpenSearch forgets the version of a deleted document after a minute. So a request also has to leave the worker within
-//! [`SEND_TIMEOUT`] of a moment at which it had its lease, and a worker that was frozen sends nothing.
+//! OpenSearch forgets the version of a deleted document: see `tombstones`. So a request also has to leave the worker soon after a
+//! moment at which it had its lease, and a worker that was frozen sends nothing.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -30,10 +30,8 @@ pub(crate) const VERSIONS: &str = "versions/";
 const COUNT_BITS: u32 = 20;
 /// After this time, the worker confirms its lease again.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(5);
-/// Below the default of `index.gc_deletes`.
-const SEND_TIMEOUT: Duration = Duration::from_secs(40);
-/// Another worker has drawn each time that an attempt fails.
-const ATTEMPTS_MAX: usize = 20;
+/// Twice the open shards of the largest stream. A shard that is forgotten draws again.
+const SHARDS_MAX: usize = 20_000;
 
 #[derive(Debug)]
 pub(super) struct Versions {
@@ -64,7 +62,7 @@ impl Versions {
         }
     }
 
-    /// The version of the next request of a shard, and the deadline for sending it.
+    /// The version of the next request of a shard, and a recent moment at which the worker had its lease.
     pub(super) async fn next(&self, shard_key: &str) -> Result<(u64, Instant), DeliveryError> {
         let asked = Instant::now();
         let mut drawn = self.drawn.lock().await;
@@ -86,10 +84,13 @@ impl Versions {
             drawn.confirmed = Some(now);
         }
         if !drawn.shards.contains(shard_key) {
+            if drawn.shards.len() >= SHARDS_MAX {
+                drawn.shards.clear();
+            }
             drawn.shards.insert(shard_key.to_owned());
         }
         let version = drawn.unused.next().expect("it is not empty");
-        Ok((version, recent.unwrap_or(now) + SEND_TIMEOUT))
+        Ok((version, recent.unwrap_or(now)))
     }
 
     /// Makes the shard draw again, after OpenSearch had a higher version of one of its keys.
@@ -98,20 +99,12 @@ impl Versions {
     }
 
     async fn draw(&self) -> Result<u64, DeliveryError> {
-        let failed = |error| state_failure(&error);
-        for _ in 0..ATTEMPTS_MAX {
-            let before = json!(self.state.entry(&self.key).await.map_err(failed)?);
+        let drawing = self.state.update(&self.key, |before| {
             // At least the time, to be above the versions of a deleted pipe.
             let now = timestamp(SystemTime::now()).as_millis().unsigned_abs();
             let number = now.max(before.as_u64().unwrap_or(0).saturating_add(1));
-            let replacing = self.state.replace(self.key.clone(), before, json!(number));
-            if replacing.await.map_err(failed)? {
-                return Ok(number);
-            }
-        }
-        Err(DeliveryError::Target(format!(
-            "other workers keep changing {}",
-            self.key
-        )))
+            (Some(json!(number)), number)
+        });
+        drawing.await.map_err(|error| state_failure(&error))
     }
 }

@@ -1,0 +1,76 @@
+//! The times in the dead letters of one pipe in one worker. Pure.
+//!
+//! A replay takes the dead letters before a time, and the next one those from that time on. So a replay may start only when no
+//! worker can still finish a dead letter with an earlier time, whatever its clock says.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// All times are in milliseconds since 1970.
+#[derive(Debug, Default)]
+pub(crate) struct LetterClock(Mutex<Times>);
+
+#[derive(Debug, Default)]
+struct Times {
+    /// No later dead letter gets an earlier time.
+    floor: i64,
+    /// Those of the dead letters that are being written: at most one for each lane.
+    writing: Vec<i64>,
+}
+
+/// The time of a dead letter. After a write without a confirmation, the pipe writes it again with a new one.
+#[derive(Debug)]
+pub(crate) struct Stamp<'a> {
+    clock: &'a LetterClock,
+    pub time: i64,
+}
+
+impl LetterClock {
+    /// Takes the end of a replay.
+    pub(crate) fn raise(&self, floor: i64) {
+        let mut times = self.lock();
+        times.floor = times.floor.max(floor);
+    }
+
+    /// Keep the result until the write has ended.
+    pub(crate) fn stamp(&self, now: i64) -> Stamp<'_> {
+        let mut times = self.lock();
+        let time = now.max(times.floor);
+        times.writing.push(time);
+        Stamp { clock: self, time }
+    }
+
+    /// All dead letters before this time are written.
+    pub(crate) fn written_until(&self) -> i64 {
+        let times = self.lock();
+        times.writing.iter().copied().fold(times.floor, i64::min)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Times> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Stamp<'_> {
+    fn drop(&mut self) {
+        let writing = &mut self.clock.lock().writing;
+        if let Some(index) = writing.iter().position(|it| *it == self.time) {
+            writing.swap_remove(index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replay_waits_for_earlier_letters_and_gets_no_later_ones() {
+        let clock = LetterClock::default();
+        let earlier = clock.stamp(5);
+        clock.raise(10);
+        let behind = clock.stamp(7);
+        assert_eq!((behind.time, clock.written_until()), (10, 5));
+        drop(earlier);
+        assert_eq!(clock.written_until(), 10);
+    }
+}

@@ -1,0 +1,242 @@
+//! Which record of a batch goes to which file of a bucket.
+//!
+//! **Invariant:** a path stands for the same records each time, so the file of an earlier worker can stay. Settings that move
+//! records to other files therefore give the files of a batch other names. The plan lists the settings that it has had.
+
+use std::collections::{BTreeMap, HashSet};
+
+use anabranch_crds::DesiredPipe;
+use anabranch_crds::pipe::{Compression, Decoding, FileFormat, Mapping, S3Target, TimePartition};
+use anabranch_wire::versioned_json::decode;
+use object_store::path::Path;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::bucket::Bucket;
+use super::earlier::EarlierFiles;
+use super::partition::Partitioner;
+use crate::batch::{Batch, Origin, UserRecord};
+use crate::decode::RecordError;
+use crate::targets::DeliveryError;
+
+pub(super) type File<'a> = (Path, Vec<&'a UserRecord>);
+
+/// All that the path of a record depends on. Stored in `Plan::layouts`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Layout {
+    prefix: String,
+    format: FileFormat,
+    compression: Compression,
+    decode: Option<Decoding>,
+    transforms: bool,
+    partition_by: Vec<String>,
+    partition_by_time: Option<TimePartition>,
+    /// Only the columns of the folders.
+    mapping: Mapping,
+}
+
+#[derive(Debug)]
+pub(super) struct Naming {
+    pub(super) bucket: Bucket,
+    pub(super) partitioner: Partitioner,
+    layout: Layout,
+    settings: S3Target,
+}
+
+impl Layout {
+    fn reads_data(&self) -> bool {
+        let time = self.partition_by_time.as_ref();
+        !self.partition_by.is_empty() || time.is_some_and(|it| it.field.is_some())
+    }
+
+    /// A function can return other data the next time, so the name of a file has a checksum of its records.
+    fn names_records(&self) -> bool {
+        self.transforms && self.reads_data()
+    }
+
+    /// Whether the path in this layout can be computed from a record that was made for `other`. If not, it is written again.
+    fn follows_from(&self, other: &Self, record: &UserRecord) -> bool {
+        // `Raw` is not decoded by default, which changes nothing in a plain document.
+        let is_decoded_alike = (self.format == FileFormat::Raw)
+            == (other.format == FileFormat::Raw)
+            || (!record.is_decoded && record.json().is_ok());
+        let is_same = (self.decode, self.transforms) == (other.decode, other.transforms);
+        !self.reads_data() || self.names_records() || (is_same && is_decoded_alike)
+    }
+}
+
+impl Naming {
+    pub(super) fn new(
+        pipe: &DesiredPipe,
+        settings: &S3Target,
+        compression: Compression,
+        bucket: &Bucket,
+    ) -> Self {
+        let time = settings.partition_by_time.as_ref();
+        let mut mapping = pipe.mapping.clone();
+        mapping.retain(|name, _| {
+            settings.partition_by.contains(name)
+                || time.is_some_and(|it| it.field.as_ref() == Some(name))
+        });
+        let layout = Layout {
+            prefix: settings.location.prefix.clone(),
+            format: settings.format,
+            compression,
+            decode: pipe.decode,
+            transforms: pipe.transform.is_some(),
+            partition_by: settings.partition_by.clone(),
+            partition_by_time: time.cloned(),
+            mapping,
+        };
+        Self::with(layout, settings.clone(), bucket)
+    }
+
+    fn with(layout: Layout, mut settings: S3Target, bucket: &Bucket) -> Self {
+        settings.partition_by.clone_from(&layout.partition_by);
+        (settings.partition_by_time).clone_from(&layout.partition_by_time);
+        let bucket = bucket.renamed(&layout.prefix, (layout.format, layout.compression));
+        Self {
+            partitioner: Partitioner::new(&settings, &layout.mapping, bucket.folder_bytes_max()),
+            bucket,
+            layout,
+            settings,
+        }
+    }
+
+    pub(super) fn stored(&self) -> Value {
+        json!(self.layout)
+    }
+
+    /// The files that are still to be written, or that an earlier worker has written with the same settings.
+    pub(super) async fn files<'a>(
+        &self,
+        batch: &Batch<'a>,
+    ) -> Result<Vec<File<'a>>, DeliveryError> {
+        let earlier = self.earlier(batch)?;
+        let mut left: Vec<_> = batch.records.iter().collect();
+        for (attempt, naming) in earlier.iter().enumerate() {
+            let had_path = |it: &&UserRecord| {
+                naming.layout.follows_from(&self.layout, it)
+                    && naming.partitioner.partition(it).is_ok()
+            };
+            let candidates: Vec<_> = left.iter().copied().filter(had_path).collect();
+            let mut written = HashSet::new();
+            for (path, records) in naming.group(batch, attempt, &candidates)? {
+                match self.bucket.has(&path).await? {
+                    Some(true) => written.extend(records.iter().map(|it| (&it.shard, it.id()))),
+                    None if naming.layout.prefix == self.layout.prefix => {
+                        return Err(DeliveryError::Configuration(format!(
+                            "{path} may have been written with the former settings: allow s3:GetObject and s3:ListBucket, or \
+                             restore those settings until the pipe has written its batch, and pause it before you change them"
+                        )));
+                    }
+                    // The prefix may have been changed because the pipe has no access there.
+                    None | Some(false) => {}
+                }
+            }
+            left.retain(|it| !written.contains(&(&it.shard, it.id())));
+        }
+        self.group(batch, earlier.len(), &left)
+    }
+
+    /// Whether the one record of `batch` has a file, with these or with earlier settings.
+    pub(super) async fn has_file(
+        &self,
+        batch: &Batch<'_>,
+        known: &EarlierFiles,
+    ) -> Result<bool, DeliveryError> {
+        let (earlier, records) = (
+            self.earlier(batch)?,
+            batch.records.iter().collect::<Vec<_>>(),
+        );
+        let namings = earlier.iter().chain([self]).enumerate();
+        let namings = namings.filter(|(_, it)| {
+            batch
+                .records
+                .iter()
+                .all(|record| it.layout.follows_from(&self.layout, record))
+        });
+        let files =
+            namings.filter_map(|(attempt, it)| it.group(batch, attempt, &records).ok()?.pop());
+        for (path, _) in files.collect::<Vec<_>>() {
+            let look_up = async { Ok(self.bucket.has(&path).await? == Some(true)) };
+            if known.has(path.as_ref(), look_up).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The settings that the batch had before these.
+    fn earlier(&self, batch: &Batch<'_>) -> Result<Vec<Self>, DeliveryError> {
+        let layouts = batch
+            .layouts
+            .iter()
+            .map(|it| decode::<Layout>("the plan of the files", it));
+        let layouts = layouts.collect::<Result<Vec<_>, _>>();
+        let mut layouts = layouts.map_err(|it| DeliveryError::Configuration(it.to_string()))?;
+        layouts.pop_if(|last| *last == self.layout);
+        let naming = |layout| Self::with(layout, self.settings.clone(), &self.bucket);
+        Ok(layouts.into_iter().map(naming).collect())
+    }
+
+    /// `attempt` counts the settings that the batch had before these.
+    fn group<'a>(
+        &self,
+        batch: &Batch<'_>,
+        attempt: usize,
+        records: &[&'a UserRecord],
+    ) -> Result<Vec<File<'a>>, DeliveryError> {
+        if attempt == 0 && batch.origin == Origin::ResumedFromOldPaths {
+            let folders = group_by(records, |it| self.partitioner.old_folder(it))?.into_iter();
+            let files =
+                folders.map(|(folder, all)| (self.bucket.old_path(&folder, batch.name), all));
+            return Ok(files.collect());
+        }
+        let partitions = group_by(records, |it| self.partitioner.partition(it))?.into_iter();
+        let files = partitions.map(|(partition, records)| {
+            let mut name = vec![batch.name.to_owned()];
+            name.extend((attempt > 0).then(|| attempt.to_string()));
+            name.extend(
+                self.layout
+                    .names_records()
+                    .then(|| format!("{:08x}", checksum(&records))),
+            );
+            let folder = self.partitioner.folder(&partition);
+            (self.bucket.path(&folder, &name.join("-")), records)
+        });
+        Ok(files.collect())
+    }
+}
+
+fn group_by<'a, K: Ord>(
+    records: &[&'a UserRecord],
+    key: impl Fn(&UserRecord) -> Result<K, RecordError>,
+) -> Result<BTreeMap<K, Vec<&'a UserRecord>>, DeliveryError> {
+    let mut groups = BTreeMap::<K, Vec<_>>::new();
+    for record in records {
+        let key = key(record).map_err(DeliveryError::rejected)?;
+        groups.entry(key).or_default().push(*record);
+    }
+    Ok(groups)
+}
+
+/// The same in any order of the records, because shards are read at the same time.
+fn checksum(records: &[&UserRecord]) -> u32 {
+    let ids = records.iter().map(|it| crc32fast::hash(it.id().as_bytes()));
+    ids.fold(0, u32::wrapping_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_layout_has_golden_bytes() {
+        let golden = r#"{"compression":"Gzip","decode":null,"format":"JsonLines","mapping":{},"partitionBy":["kind"],"partitionByTime":{"field":"at","period":"Day"},"prefix":"p/","transforms":false}"#;
+        let stored: Value = serde_json::from_str(golden).expect("JSON");
+        let layout: Layout = decode("entry", &stored).expect("version 1");
+        assert_eq!(json!(layout), stored);
+    }
+}

@@ -130,6 +130,7 @@ def test_a_full_server_splits_no_shard_and_says_so(tmp_path):
             status = Console(server).call("DescribeStreamStatus", StreamName="full")
             assert producer.throttled > 0 and len(k.open_shards(kinesis, "full")) == 1
             assert status["Autoscaling"]["Limited"].startswith("the server is overloaded, and more shards do not help")
+            assert "The process is overloaded" in json.dumps(status)
             assert server.log().count("server overloaded") == 1
             stalled.close()
             k.eventually(lambda: len(k.open_shards(kinesis, "full")) > 1, what="the full shard is split")

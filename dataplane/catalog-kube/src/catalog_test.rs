@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use anabranch_crds::condition::ConditionUpdate;
 use anabranch_crds::labels;
-use anabranch_domain::catalog::{Account, Change, IncreaseRetention, ScaleStream};
+use anabranch_domain::catalog::{Account, Change, IncreaseRetention, ScaleStream, StreamDeleted};
 use anabranch_domain::quota::Limits;
 use anabranch_process::{SystemClock, SystemEntropy};
 use http::{Method, Request, Response, StatusCode};
@@ -465,4 +465,26 @@ async fn a_lease_that_cannot_be_listed_shows_no_operator() {
     let now = std::time::Instant::now();
     assert!(!catalog.has_operator_lease_expired(now));
     assert!(catalog.has_operator_lease_expired(now + LEASE_DURATION * 2));
+}
+
+#[tokio::test]
+async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let (catalog, path) = (initialized(&server).await, format!("{STREAMS}/clicks"));
+    let deleting = json!({
+        "metadata": { "deletionTimestamp": "2023-11-15T00:00:00Z" },
+        "spec": { "deletionPolicy": "Delete" },
+        "status": { "phase": "Active" },
+    });
+    server.handle(&Method::PATCH, &path, deleting);
+    list(&catalog, &server);
+    server.handle(&Method::DELETE, &format!("{SHARDS}/clicks-0"), Value::Null);
+    list(&catalog, &server);
+    let stream = Arc::clone(&catalog.snapshot().streams["clicks"]);
+    let (name, uid) = (stream.name.clone(), stream.uid);
+    let deleted = catalog.commit(StreamDeleted { name, uid }.into()).await;
+    deleted.expect("written");
+    assert_eq!(server.object(&format!("{SHARDS}/clicks-1")), Value::Null);
+    assert_eq!(server.object(&path)["metadata"]["finalizers"], json!([]));
 }

@@ -404,6 +404,8 @@ impl Shared {
         // The operator validates the changes of a gateway again. Nothing validates the changes of the operator.
         if let Some(inconsistent) = streams.find(|name| view.inconsistent.contains(*name))
             && role == Role::Operator
+            // An interrupted attempt has deleted some of the shards.
+            && !matches!(change, Change::StreamDeleted(_))
         {
             let text =
                 format!("custom resources of stream {inconsistent} are inconsistent; retrying");

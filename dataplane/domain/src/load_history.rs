@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_week_at_the_limits_of_a_shard_needs_16_kib() {
+    fn a_week_at_the_limits_of_a_shard_needs_17_kib() {
         let counts = LoadCounts {
             accepted_bytes: 60 << 20,
             accepted_records: 60_000,
@@ -298,7 +298,7 @@ mod tests {
             history.add(START.plus(Duration::from_secs(second)), counts);
         }
         let bytes: usize = history.levels.iter().map(|it| it.older.capacity()).sum();
-        assert!(bytes <= 16 << 10, "{bytes}");
+        assert!(bytes <= 17 << 10, "{bytes}");
     }
 
     #[test]

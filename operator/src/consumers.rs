@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::StreamName;
@@ -9,6 +10,8 @@ use anabranch_domain::StreamName;
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
+/// An older measurement says nothing about workers.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The lag of each consumer, by stream.
 #[derive(Debug, Default)]
@@ -21,6 +24,9 @@ struct Behind {
     /// In the shards in which the lag is known.
     seconds: u64,
     is_known: bool,
+    /// In how many measurements in a row no running worker had a shard.
+    unowned: u32,
+    measured: Instant,
 }
 
 impl Behind {
@@ -38,11 +44,18 @@ impl ConsumerLagStatus {
         let mut streams = BTreeMap::<StreamName, Vec<Behind>>::new();
         for lag in lags {
             if let Some(stream) = &lag.stream {
+                let is_owned = lag.shards.iter().any(|it| it.owner.is_some());
+                let before = (lag.kind == Kind::Pipe && !is_owned).then(|| {
+                    self.pipe(stream, &lag.consumer, |it| it.unowned)
+                        .unwrap_or(0)
+                });
                 streams.entry(stream.clone()).or_default().push(Behind {
                     consumer: lag.consumer.clone(),
                     kind: lag.kind,
                     seconds: lag.lower_bound().map_or(0, |it| it.seconds),
                     is_known: lag.total().is_some(),
+                    unowned: before.map_or(0, |it| it.saturating_add(1)),
+                    measured: Instant::now(),
                 });
             }
         }
@@ -63,11 +76,25 @@ impl ConsumerLagStatus {
 
     /// `status.lag` of a pipe.
     pub fn of_pipe(&self, stream: &str, pipe: &str) -> Option<String> {
-        let stream: StreamName = stream.parse().ok()?;
+        self.pipe(&stream.parse().ok()?, pipe, Behind::text)
+    }
+
+    /// Whether no worker runs a pipe. One measurement can fall into a handover.
+    pub fn has_lost_workers(&self, stream: &str, pipe: &str) -> bool {
+        let has_lost = |it: &Behind| it.unowned > 1 && it.measured.elapsed() < MEASUREMENT_AGE_MAX;
+        (stream.parse().ok()).and_then(|stream| self.pipe(&stream, pipe, has_lost)) == Some(true)
+    }
+
+    fn pipe<T>(
+        &self,
+        stream: &StreamName,
+        pipe: &str,
+        read: impl FnOnce(&Behind) -> T,
+    ) -> Option<T> {
         let streams = self.lock();
-        let mut consumers = streams.get(&stream)?.iter();
+        let mut consumers = streams.get(stream)?.iter();
         let found = consumers.find(|it| it.kind == Kind::Pipe && it.consumer == pipe);
-        found.map(Behind::text)
+        found.map(read)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<StreamName, Vec<Behind>>> {

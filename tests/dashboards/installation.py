@@ -100,6 +100,9 @@ class Installation:
             network.add_host_address(self.api.state, address)
             self.start_pod(pod)
         self.start_gateway("--allow-anonymous")
+        self.start_worker()
+
+    def start_worker(self) -> None:
         self._start("worker", "worker", "--pod-name=worker", f"--endpoint-url={self.endpoint}")
 
     def start_gateway(self, access: str) -> None:

@@ -1,10 +1,13 @@
-//! Applies the objects of each function, replaces pods whose function crashes, and writes the lag of pipes.
+//! Applies the objects of each function, replaces pods whose function crashes, and writes the lag of pipes. Also
+//! reports a pipe without a worker, which cannot say so itself.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog_kube::follow_all;
-use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason, find, record};
+use anabranch_crds::condition::{
+    ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
+};
 use anabranch_crds::desired_pipe::function_object_name;
 use anabranch_crds::{Pipe, Time};
 use anabranch_process::{Clock as _, SystemClock};
@@ -29,6 +32,9 @@ use crate::resources::ShardPodSettings;
 const FIELD_MANAGER: &str = "anabranch-operator-pipes";
 /// Interval between reconciles without a change of a pipe. The lag changes without one.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(10);
+/// A pipe that has become ready within this time may have a worker that the last measurement of lags lacks.
+const READY_MILLIS_MIN: u64 = 45_000;
+const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 /// Labels of the pods of all functions.
 const FUNCTION_PODS: &str = "app.kubernetes.io/component=function,app.kubernetes.io/name=anabranch";
 
@@ -131,7 +137,41 @@ impl PipeController {
             let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }
+        if (self.lags).has_lost_workers(&pipe.spec.stream, &pipe.name_any()) {
+            self.write_no_worker(pipe).await?;
+        }
         Ok(())
+    }
+
+    /// Replaces only the claim that the pipe works. The next worker writes its own state.
+    async fn write_no_worker(&self, pipe: &Pipe) -> Result<(), kube::Error> {
+        let (Some(status), Ok(now)) = (
+            &pipe.status,
+            Time::from_millis(SystemClock.now().as_millis()),
+        ) else {
+            return Ok(());
+        };
+        let is_outdated = find(&status.conditions, ConditionType::Ready).is_some_and(|ready| {
+            ready.status == ConditionStatus::True
+                && ready.last_transition_time.as_millis() + READY_MILLIS_MIN < now.as_millis()
+        });
+        if !is_outdated {
+            return Ok(());
+        }
+        let mut conditions = status.conditions.clone();
+        let update =
+            ConditionUpdate::does_not_hold(ConditionType::Ready, Reason::NotRunning, NO_WORKER);
+        record(&mut conditions, update, pipe.metadata.generation, now);
+        let body = Patch::Merge(json!({
+            "metadata": { "resourceVersion": pipe.resource_version() },
+            "status": { "state": NO_WORKER, "rate": null, "conditions": conditions },
+        }));
+        let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
+        match pipes.patch_status(&pipe.name_any(), &params, &body).await {
+            // The change starts the next reconcile.
+            Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
+            patched => patched.map(drop),
+        }
     }
 
     /// The worker writes the other conditions. A pipe gets this one with its first error.

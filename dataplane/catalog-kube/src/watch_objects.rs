@@ -163,15 +163,15 @@ pub(crate) async fn follow(shared: &Arc<Shared>) {
         let one = Config::default().fields(&format!("metadata.name={}", account::OBJECT));
         watches.push(watch_kind(shared, account, one, Event::Account));
     }
-    let mut watched = select_all(watches);
+    let mut merged = select_all(watches);
     let mut due = Instant::now();
-    while let Some((event, mut listed)) = watched.next().await {
+    while let Some((event, mut listed)) = merged.next().await {
         let mut events = vec![event];
         // A list does not wait: it would replace the responses to later writes.
         while listed.is_none()
             && events.len() < BATCH_EVENTS_MAX
             && Instant::now() < due
-            && let Ok(Some((event, kind))) = timeout_at(due.into(), watched.next()).await
+            && let Ok(Some((event, kind))) = timeout_at(due.into(), merged.next()).await
         {
             events.push(event);
             listed = kind;

@@ -61,7 +61,9 @@ impl Liveness {
         // While the server was unavailable, the others could not show anything either.
         let elapsed = elapsed.min(BEAT_INTERVAL * 2);
         self.crashes.retain(|_, times| {
-            times.iter_mut().for_each(|it| *it += elapsed);
+            for time in times.iter_mut() {
+                *time += elapsed;
+            }
             times.retain(|it| *it < CRASH_MEMORY);
             !times.is_empty()
         });

@@ -192,12 +192,12 @@ impl Autoscaling {
             pods.min().cloned().map(Overloaded::Pod)
         });
         Some(ScaledStream {
-            shards,
-            overloaded,
             object,
             stream,
             policy,
             limits,
+            shards,
+            overloaded,
         })
     }
 

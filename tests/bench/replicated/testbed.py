@@ -66,7 +66,7 @@ class Testbed:
             resources = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi", **limits}}
             spec = {"shards": shards, "replication": {"factor": 3}, "shardLimits": UNLIMITED, "deletionPolicy": "Delete"}
             # With room for a reshard to twice as many.
-            spec["podTemplate"] = {"shardsPerPod": max(100, 2 * shards), "resources": resources}
+            spec["podTemplate"] = {"shardsPerPod": min(1000, max(100, 2 * shards)), "resources": resources}
             self.installation.apply("DataStream", name, spec)
         self.installation.until(f"{name} is Ready", lambda: self._is_ready(name), CHANGE_SECONDS_MAX)
         if name in existing:

@@ -64,7 +64,7 @@ pub(super) async fn replay(
     match check(of, order) {
         Ok(letters) => match attempt(replays, of, order, &**letters, &mut result).await {
             Err(Stop::Problem(problem)) => {
-                (result.error, result.can_continue) = (Some(problem), true)
+                (result.error, result.can_continue) = (Some(problem), true);
             }
             other => other?,
         },

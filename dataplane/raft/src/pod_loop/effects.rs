@@ -133,11 +133,11 @@ async fn append(replica: Weak<ReplicaHandle>, link: Arc<Link>, request: pb::Requ
 
 /// Without an answer, the election repeats the request in its next round.
 async fn ask_for_vote(replica: Weak<ReplicaHandle>, link: &Link, request: pb::Request, vote: Vote) {
-    let voter = request.to;
+    let from = request.to;
     if let Some(Answer::Voted(voted)) = call(link, request).await
         && let Ok(voted) = Voted::from_proto(&voted)
     {
-        report(&replica, |replica| replica.on_voted(voter, vote, voted));
+        report(&replica, |replica| replica.on_voted(from, vote, voted));
     }
 }
 

@@ -72,16 +72,16 @@ impl Replica {
         &mut self,
         voter: u64,
         asked: Vote,
-        voted: Voted,
+        ballot: Voted,
     ) -> Result<(), LogError> {
-        self.yield_to(voted.vote)?;
+        self.yield_to(ballot.vote)?;
         if self.vote != Some(asked) || self.raft.state != StateRole::Candidate {
             return Ok(());
         }
         let answer = Message {
             from: voter,
             term: self.raft.term,
-            reject: !voted.is_granted || voted.vote.leader != asked.leader,
+            reject: !ballot.is_granted || ballot.vote.leader != asked.leader,
             ..Message::default()
         };
         self.step(MessageType::MsgRequestVoteResponse, answer)?;

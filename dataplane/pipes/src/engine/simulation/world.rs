@@ -211,7 +211,6 @@ impl Facts {
                 .to_string(),
                 ending_sequence_number: None,
             },
-            ..Shard::default()
         });
         listed.collect()
     }

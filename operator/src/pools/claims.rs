@@ -83,7 +83,7 @@ pub(super) fn streams_patch(
         Some(found) => names.extend(found.iter().map(String::as_str)),
         None => names.extend(listed_streams(claim)?.split_terminator(',')),
     }
-    let mut text = Vec::from_iter(names.iter().copied()).join(",");
+    let mut text = names.iter().copied().collect::<Vec<_>>().join(",");
     if text.len() > STREAMS_BYTES_MAX || names.contains(ANY_STREAM) {
         ANY_STREAM.clone_into(&mut text);
     }

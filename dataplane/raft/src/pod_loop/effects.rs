@@ -28,11 +28,11 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
 /// A new commit index is sent with the next entries, or alone after a delay. Sent at once, it would double the number of
-/// messages. Consumers at a follower see the last record later by this delay, which grows with the number of shards that wait:
+/// messages. Consumers at a follower see the last record later by up to twice this delay, which grows with the number of shards that wait:
 /// the more shards share the puts, the longer each waits for its next entry.
 const COMMIT_INDEX_DELAY_MIN: Duration = Duration::from_millis(3);
 const COMMIT_INDEX_DELAY_PER_SHARD: Duration = Duration::from_micros(500);
-const COMMIT_INDEX_DELAY_MAX: Duration = Duration::from_millis(100);
+const COMMIT_INDEX_DELAY_MAX: Duration = Duration::from_millis(200);
 
 pub(super) struct Effects {
     /// Requests with entries. They are first polled, and therefore sent, in the order in which they were added.
@@ -86,7 +86,7 @@ impl Effects {
                 }
             }
             report(replica, |replica| {
-                replica.send_commit_index();
+                replica.on_commit_index_due();
                 Ok(())
             });
             self.commit_indexes.pop_front();

@@ -195,7 +195,7 @@ impl Replica {
     /// Takes no more proposals or messages. The followers still learn the commit index.
     pub(crate) fn stop(&mut self) {
         if self.is_running() {
-            self.send_commit_index();
+            self.send_commit_index(self.raft.raft_log.committed);
             self.status = Status::Stopped;
         }
     }

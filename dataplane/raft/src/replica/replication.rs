@@ -48,7 +48,7 @@ pub(crate) enum Effect {
     Fetch(Session, u64, Option<FollowerReads>),
     /// Calls [`Replica::probe`] after a pause, once the follower's pod answers.
     ProbeLater(Arc<Link>, Session),
-    /// Calls [`Replica::send_commit_index`] after a short pause.
+    /// Calls [`Replica::on_commit_index_due`] after a short pause.
     CommitIndexLater,
 }
 
@@ -72,7 +72,8 @@ pub(super) struct Followers {
     shard: Bytes,
     all: Vec<Follower>,
     last_session: u64,
-    is_commit_index_scheduled: bool,
+    /// The end of the committed entries when [`Effect::CommitIndexLater`] began its pause.
+    scheduled_commit_index: Option<u64>,
 }
 
 impl Followers {
@@ -81,7 +82,7 @@ impl Followers {
             shard: Bytes::copy_from_slice(&shard.to_bytes()),
             all: Vec::new(),
             last_session: 0,
-            is_commit_index_scheduled: false,
+            scheduled_commit_index: None,
         }
     }
 
@@ -435,19 +436,31 @@ impl Replica {
     /// The next entries carry the commit index. Only if none follow soon, it is sent alone.
     pub(super) fn announce_commit_index(&mut self) {
         let mut offsets = 0..self.followers.all.len();
-        if !self.followers.is_commit_index_scheduled
+        if self.followers.scheduled_commit_index.is_none()
             && offsets.any(|offset| self.end_without_commit_index(offset).is_some())
         {
-            self.followers.is_commit_index_scheduled = true;
+            self.followers.scheduled_commit_index = Some(self.raft.raft_log.committed);
             self.effects.push(Effect::CommitIndexLater);
         }
     }
 
-    pub(crate) fn send_commit_index(&mut self) {
-        self.followers.is_commit_index_scheduled = false;
+    /// If entries have carried the scheduled commit index meanwhile, a newer one gets its own pause. So a busy shard sends none
+    /// alone.
+    pub(crate) fn on_commit_index_due(&mut self) {
+        if let Some(scheduled) = self.followers.scheduled_commit_index.take() {
+            self.send_commit_index(scheduled);
+            self.announce_commit_index();
+        }
+    }
+
+    /// Sends the commit index to the followers that do not know that the entries through `end` are committed.
+    pub(super) fn send_commit_index(&mut self, end: u64) {
         for offset in 0..self.followers.all.len() {
-            if let Some(end) = self.end_without_commit_index(offset) {
-                self.send_entries(self.followers.all[offset].session.node, end, 0);
+            let follower = &self.followers.all[offset];
+            if follower.told_committed < end
+                && let Some(log_end) = self.end_without_commit_index(offset)
+            {
+                self.send_entries(follower.session.node, log_end, 0);
             }
         }
     }

@@ -8,7 +8,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use anabranch_domain::shard_state::{RecentAppends, RecentCalls};
+use anabranch_domain::shard_state::{RecentAppends, RecentCalls, RetryWindow};
 use anabranch_domain::{InitialState, PodName, ShardUid};
 use anabranch_store::entry::{Close, Entry, EntryError, EntryKind, Envelope, Tokens, tokens};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
@@ -21,13 +21,30 @@ use crate::types::Vote;
 
 /// The most entries that a group writes at the same time. So a crash leaves gaps only among the last entries.
 pub const PIPELINE_ENTRIES_MAX: u64 = 16;
-/// How far back the tokens of recent appends are loaded: a bit more than the 10 seconds for which a gateway retries an
-/// append with an unknown outcome. Measured like in [`RecentAppends`], which limits the step between two entries in
-/// case a clock jumps. Entries within [`RecentCalls::AGE_MAX`] of the last one are loaded too.
-const RECENT_APPENDS_TIME: Duration = Duration::from_secs(15);
-/// Limits what a start reads, as does the next constant: what a shard takes in that time at AWS's limits.
-const RECENT_APPENDS_ENTRIES_MAX: usize = 16_384;
-const RECENT_APPENDS_BYTES_MAX: usize = 16 << 20;
+
+/// Limits what a start reads of the last [`RetryWindow::MIN`], in which gateways and SDKs retry what a crash has interrupted. It is
+/// the most that a process has unfinished, and 12 times what a shard takes in that time at AWS's limits.
+const WINDOW_READ_MAX: Amount = Amount {
+    entries: 262_144,
+    bytes: 256 << 20,
+};
+/// Limits what a start reads to get the older calls too, up to [`RecentCalls::AGE_MAX`].
+const OLDER_READ_MAX: Amount = Amount {
+    entries: 16_384,
+    bytes: 16 << 20,
+};
+
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    entries: usize,
+    bytes: usize,
+}
+
+impl Amount {
+    fn has_reached(self, limit: Self) -> bool {
+        self.entries >= limit.entries || self.bytes >= limit.bytes
+    }
+}
 
 pub(crate) struct RecoveredLog {
     pub state: LogState,
@@ -188,19 +205,20 @@ pub(crate) fn recent_appends(
     end: u64,
 ) -> Result<(RecentAppends, Option<LogError>), LogError> {
     let mut entries: Vec<(Envelope, Option<Tokens>)> = Vec::new();
-    let (mut bytes, mut failed, mut age) = (0, None, Duration::ZERO);
+    let (mut amount, mut failed, mut age) = (Amount::default(), None, Duration::ZERO);
     let read = |key: &[u8], value: &bytes::Bytes| {
         let entry = decode(key, value)?;
         let is_append = entry.envelope().kind == EntryKind::Append;
         let appends = is_append.then(|| tokens(&entry)).transpose()?;
-        Ok::<_, LogError>((*entry.envelope(), appends))
+        Ok::<_, LogError>((*entry.envelope(), appends.map(Tokens::detached)))
     };
     let scanned = store.scan(
         Family::Log,
         &LogKey::between(shard, 0, end),
         Order::Backward,
         &mut |key, value| {
-            bytes += value.len();
+            amount.entries += 1;
+            amount.bytes += value.len();
             match read(key, &value) {
                 Ok(entry) => entries.push(entry),
                 Err(error) => failed = Some(error),
@@ -210,9 +228,8 @@ pub(crate) fn recent_appends(
             }
             let has_calls = matches!(entries.as_slice(), [(newest, _), .., (oldest, _)]
                 if newest.time.saturating_since(oldest.time) > RecentCalls::AGE_MAX);
-            let is_enough = (age > RECENT_APPENDS_TIME && has_calls)
-                || entries.len() >= RECENT_APPENDS_ENTRIES_MAX
-                || bytes >= RECENT_APPENDS_BYTES_MAX;
+            let is_enough = amount.has_reached(WINDOW_READ_MAX)
+                || (age > RetryWindow::MIN && (has_calls || amount.has_reached(OLDER_READ_MAX)));
             if is_enough || failed.is_some() {
                 ControlFlow::Break(())
             } else {

@@ -222,6 +222,35 @@ async fn a_retry_returns_the_first_result_even_after_a_restart() {
 }
 
 #[tokio::test]
+async fn a_retry_after_a_restart_is_known_in_a_shard_above_the_limits_of_aws() {
+    let large = Record {
+        partition_key: None,
+        explicit_hash_key: None,
+        data: Bytes::from(vec![0; 1 << 20]),
+    };
+    let small = records(&["small"]).records.remove(0);
+    for (record, count) in [(large, 20), (small, 17_000)] {
+        let world = World::new();
+        let shard = open(&world.registry());
+        let attempt = || Append {
+            token: Some(AppendToken::from_bits(7)),
+            ..records(&["once"])
+        };
+        let first = shard.append(attempt()).await.expect("it appends");
+        for _ in 0..count {
+            let between = Append {
+                records: vec![record.clone()],
+                ..Append::default()
+            };
+            shard.append(between).await.expect("it appends");
+        }
+        let reopened = open(&world.registry());
+        let retried = reopened.append(attempt()).await;
+        assert_eq!(retried.expect("it is known"), first, "after {count}");
+    }
+}
+
+#[tokio::test]
 async fn concurrent_attempts_are_appended_once() {
     let world = World::new();
     let shard = open(&world.registry());

@@ -89,6 +89,13 @@ impl Iterator for Tokens {
 }
 
 impl Tokens {
+    /// A copy that does not keep the records of the entry in memory.
+    #[must_use]
+    pub fn detached(self) -> Self {
+        let rest = Bytes::copy_from_slice(&self.rest);
+        Self { rest }
+    }
+
     /// The API calls that the records belong to.
     pub fn runs(mut self) -> impl Iterator<Item = RunOfEntry> {
         call_marks::decode(std::iter::from_fn(move || self.next_token_or_mark()))

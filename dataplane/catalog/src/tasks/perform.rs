@@ -55,6 +55,17 @@ pub enum TaskError {
     Injected(StoreError),
 }
 
+impl TaskError {
+    /// Whether this also happens while the pods of new shards start.
+    pub(crate) fn may_wait_for_pods(&self) -> bool {
+        matches!(
+            self,
+            Self::Logs(LogsError::Failed(_))
+                | Self::Reshard(ReshardError::Logs(LogsError::Failed(_)))
+        )
+    }
+}
+
 pub(crate) async fn perform(
     executor: &Executor,
     context: &TaskContext,

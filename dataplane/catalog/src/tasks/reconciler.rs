@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::{Task, TaskError};
 use crate::resharding::Executor;
@@ -43,7 +43,7 @@ pub struct Reconciler {
     /// Streams with a running task.
     busy: HashSet<StreamUid>,
     /// Consecutive failures by stream.
-    failures: HashMap<StreamUid, u32>,
+    failures: HashMap<StreamUid, Failures>,
     /// Closed shards whose closing time is from a clock that was ahead, and when they were first seen.
     closed_in_future: HashMap<StreamUid, HashMap<ShardUid, Timestamp>>,
     tasks: JoinSet<TaskResult>,
@@ -57,6 +57,17 @@ struct TaskResult {
     outcome: Result<(), TaskError>,
     /// Upper bound for the backoff after a failure.
     retry_wait_max: Duration,
+}
+
+/// How long shard logs may be out of reach without a warning: a new stream waits for the start of its pods.
+const POD_START_TIME: Duration = Duration::from_mins(1);
+
+#[derive(Debug)]
+struct Failures {
+    since: Instant,
+    count: u32,
+    /// Those that a healthy installation does not have.
+    unexpected: u32,
 }
 
 /// A stream in the work queue.
@@ -258,14 +269,23 @@ impl Reconciler {
 
     /// Counts and logs a failure. Returns the time until the next attempt.
     fn backoff(&mut self, context: &TaskContext, failure: &TaskError) -> Duration {
-        let failures = self.failures.entry(context.uid).or_default();
-        *failures += 1;
+        let failures = self.failures.entry(context.uid).or_insert(Failures {
+            since: Instant::now(),
+            count: 0,
+            unexpected: 0,
+        });
+        failures.count += 1;
+        let is_expected = failure.may_wait_for_pods() && failures.since.elapsed() < POD_START_TIME;
+        failures.unexpected += u32::from(!is_expected);
+        let error = failure as &dyn std::error::Error;
         // Logs the failures 1, 2, 4, 8, …, so that a permanent failure does not flood the log.
-        if failures.is_power_of_two() {
-            warn!(stream = %context.name, failures = *failures, error = failure as &dyn std::error::Error, "stream task failed, retrying");
+        if !is_expected && failures.unexpected.is_power_of_two() {
+            warn!(stream = %context.name, failures = failures.count, error, "stream task failed, retrying");
+        } else {
+            debug!(stream = %context.name, error, "stream task failed, retrying");
         }
         RETRY_WAIT_MIN
-            .saturating_mul(1 << (*failures).min(16))
+            .saturating_mul(1 << failures.count.min(16))
             .min(RETRY_WAIT_MAX)
     }
 }

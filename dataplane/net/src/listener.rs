@@ -40,6 +40,9 @@ const HTTP2_STREAMS_MAX: u32 = 1024;
 /// HTTP/2 flow-control window, in bytes: a whole `PutRecords` body without a stall.
 const HTTP2_WINDOW_BYTES: u32 = 2 * 1024 * 1024;
 
+/// Each connection keeps its read buffer, and hyper's default grows to 400 KiB. It also limits the head of a request.
+const HTTP1_BUFFER_BYTES_MAX: usize = 64 << 10;
+
 /// Pause after `accept` failed, for example without free file descriptors. An immediate retry would spin.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
@@ -215,6 +218,7 @@ fn connection_builder(
         .http1()
         .timer(head_timer)
         .header_read_timeout(timeouts.request_head_max)
+        .max_buf_size(HTTP1_BUFFER_BYTES_MAX)
         .half_close(false);
     builder
         .http2()

@@ -32,6 +32,8 @@ pub struct DesiredPipe {
     pub created_at: Option<i64>,
     /// The same for the moment at which `from` became `Latest`.
     pub latest_at: Option<i64>,
+    /// For a catalog that does not know that moment: the last change of the object by whoever set `from: Latest`.
+    pub applied_at: Option<i64>,
     /// Whether the pipe is stopped.
     pub is_paused: bool,
     /// `None`: the default of the target.
@@ -126,6 +128,7 @@ impl DesiredPipe {
             from: spec.from.clone(),
             created_at: None,
             latest_at: None,
+            applied_at: None,
             is_paused: spec.paused,
             decode: spec.decode,
             filter: spec.filter.clone(),

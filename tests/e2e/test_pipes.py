@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -83,6 +84,29 @@ def test_a_pipe_that_is_created_again_while_no_worker_runs_starts_afresh(install
         scale_workers(replicas)
     installation.until("the new pipe starts afresh", lambda: records(installation, "twice") == ["1", "1"], 120)
     installation.until("the deleted pipe is forgotten", lambda: "gone" not in listed())
+
+
+@pytest.mark.nightly
+def test_from_latest_is_the_moment_of_the_change_while_no_worker_runs(installation: Installation) -> None:
+    worker = ("--selector", "app.kubernetes.io/component=worker")
+    for stream in ("past", "recent"):
+        installation.stream(stream, 1)
+    spec = {"stream": "past", "to": {"stream": {"name": "recent"}}}
+    installation.pipe("jump", spec)
+    put(installation, "past", "delivered")
+    installation.until("the record arrives", lambda: records(installation, "recent") == ["delivered"])
+    replicas = installation.get("deployment", *worker)["items"][0]["spec"]["replicas"]
+    installation.kubectl("scale", "deployment", *worker, "--replicas=0")
+    try:
+        installation.until("no worker runs", lambda: not installation.get("pods", *worker)["items"])
+        put(installation, "past", "skipped")
+        # Kubernetes keeps the time of a change in seconds.
+        time.sleep(1.1)
+        installation.pipe("jump", {**spec, "from": "Latest"})
+        put(installation, "past", "after")
+    finally:
+        installation.kubectl("scale", "deployment", *worker, f"--replicas={replicas}")
+    installation.until("the later record arrives", lambda: records(installation, "recent") == ["delivered", "after"], 120)
 
 
 def test_a_pipe_may_be_there_before_its_stream(installation: Installation) -> None:

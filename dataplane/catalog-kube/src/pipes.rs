@@ -271,6 +271,7 @@ fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
             let mut object = PipeObject::new(pipe.clone(), uid);
             if let Ok(desired) = &mut object.desired {
                 desired.created_at = pipe.creation_timestamp().map(|it| it.0.as_millisecond());
+                desired.applied_at = latest_applied_at(pipe);
             }
             object
         }
@@ -279,6 +280,15 @@ fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
             ..PipeObject::unreadable(guarded.name_any(), error)
         },
     }
+}
+
+/// Kubernetes notes who owns each field, and the second of that owner's last change.
+fn latest_applied_at(pipe: &Pipe) -> Option<i64> {
+    let times = pipe.managed_fields().iter().filter_map(|owner| {
+        owner.fields_v1.as_ref()?.0.pointer("/f:spec/f:from")?;
+        Some(owner.time.as_ref()?.0.as_millisecond())
+    });
+    times.min().filter(|_| pipe.spec.from == "Latest")
 }
 
 /// Binary entries are left out.

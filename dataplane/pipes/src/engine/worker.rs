@@ -460,7 +460,7 @@ impl Worker {
         }
         let before = state.leases.get(name);
         let now = self.services.now();
-        let latest = (pipe.latest_at).or(pipe.created_at.filter(|_| before.is_none()));
+        let latest = (pipe.latest_at).or(before.map_or(pipe.created_at, |_| pipe.applied_at));
         let from = (pipe.from.as_str(), latest.map_or(now, |it| it.min(now)));
         let lease = next_lease(&self.id, from, before, now);
         let is_paused = pipe.is_paused || state.paused.contains(name);

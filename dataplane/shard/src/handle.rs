@@ -316,10 +316,8 @@ impl ShardHandle {
     /// Stops the group if this replica had no proposals since `before` and received nothing from other replicas for
     /// `idle_for`.
     pub fn stop_if_idle(self: &Arc<Self>, before: Timestamp, idle_for: Duration) {
-        let (is_idle, is_stopped) = {
-            let actor = self.actor();
-            (actor.is_idle_since(before), actor.is_stopped())
-        };
+        let (is_idle, is_stopped) =
+            self.look_at_actor(|actor| (actor.is_idle_since(before), actor.is_stopped()));
         if is_idle {
             // A lagging follower catches up only while the leader's group runs.
             if self.group.is_fully_replicated() {
@@ -372,8 +370,11 @@ impl ShardHandle {
         self.post(Event::Stopped);
     }
 
-    fn actor(&self) -> MutexGuard<'_, Actor> {
-        self.actor.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Whoever holds the actor must process the events that others have posted meanwhile.
+    pub(crate) fn look_at_actor<T>(self: &Arc<Self>, look: impl FnOnce(&Actor) -> T) -> T {
+        let seen = look(&self.actor.lock().unwrap_or_else(PoisonError::into_inner));
+        self.drain_inbox();
+        seen
     }
 
     fn inbox(&self) -> MutexGuard<'_, VecDeque<Event>> {

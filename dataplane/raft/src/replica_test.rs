@@ -108,6 +108,19 @@ async fn entries_are_confirmed_only_once_they_are_on_disk() {
     }
 }
 
+/// As after a crash before its answer: the leader knows of fewer entries than the replica has.
+#[tokio::test(start_paused = true)]
+async fn a_joining_replica_answers_a_request_that_ends_before_the_commit_index() {
+    let group = started_on(&FaultyStore::new()).await;
+    send(&group, entries(FIRST, FIRST.at(0), 3, FIRST.at(0))).await;
+    group.journal().with_mut(|state| state.is_joining = true);
+    for (count, is_joining) in [(0, true), (2, true), (3, false)] {
+        let request = entries(FIRST, FIRST.at(0), count, FIRST.at(3));
+        assert_eq!(send(&group, request).await, Appended::Done);
+        assert_eq!(group.is_joining(), is_joining, "after {count} entries");
+    }
+}
+
 #[tokio::test]
 async fn a_failed_write_does_not_change_the_vote() {
     let disk = FaultyStore::new();

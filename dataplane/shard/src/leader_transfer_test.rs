@@ -89,3 +89,17 @@ fn a_new_leader_accepts_appends_only_after_its_first_commit() {
     );
     cluster.wait_for_all(&appended);
 }
+
+/// A transfer refuses proposals while it lasts.
+#[test]
+fn no_transfer_begins_to_a_replica_that_has_never_answered() {
+    let mut cluster = Cluster::new();
+    cluster.kill(2);
+    cluster.append("a");
+    let silent = cluster.replica(2).node;
+    let handed = cluster.run(0, move |shard| async move {
+        shard.transfer_leadership_to(silent).await
+    });
+    let error = format!("{:?}", handed.expect_err("it is down"));
+    assert!(error.contains("lacks too much of the log"), "{error}");
+}

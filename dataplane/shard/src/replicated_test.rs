@@ -696,6 +696,18 @@ fn an_idle_group_stops_and_resumes_without_an_election() {
     cluster.wait_for_all(&appended);
 }
 
+/// The leader keeps running, because the third replica lacks the entry.
+#[test]
+fn a_follower_that_lost_the_commit_index_gets_it_from_a_running_leader() {
+    let mut cluster = Cluster::new();
+    cluster.kill(2);
+    let appended = [cluster.append("a")];
+    cluster.wait_for(1, &appended);
+    cluster.kill(1);
+    cluster.start(1);
+    cluster.wait_for(1, &appended);
+}
+
 /// As when a message arrives while the group stops: the stop unregisters it before the start is complete.
 #[test]
 fn a_group_that_started_unregistered_stops_when_idle() {

@@ -15,11 +15,13 @@ mod effects;
 mod handle;
 
 use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use anabranch_store::{Store, StoreError, WriteSet};
+use futures_util::FutureExt as _;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use self::effects::Effects;
@@ -144,8 +146,15 @@ async fn run(events: UnboundedReceiver<Event>) {
         waiting: Vec::new(),
         round: Round::default(),
     };
-    while poll_fn(|context| pod_loop.poll_work(context)).await {
-        pod_loop.run_round();
+    let rounds = async {
+        while poll_fn(|context| pod_loop.poll_work(context)).await {
+            pod_loop.run_round();
+        }
+    };
+    if AssertUnwindSafe(rounds).catch_unwind().await.is_err() {
+        // The process would still answer pings, so no other replica would take over.
+        tracing::error!("the loop of the replicas panicked, ending the process");
+        std::process::abort();
     }
 }
 

@@ -192,9 +192,11 @@ impl Replica {
         self.leadership().is_none() || all.all(|(_, it)| it.matched == self.log().end)
     }
 
-    /// Whether all of `nodes` have the leader's log, except for at most [`LAG_ENTRIES_MAX`] entries.
+    /// Whether all of `nodes` have shown that they have the leader's log, except for at most [`LAG_ENTRIES_MAX`] entries.
     pub(crate) fn are_caught_up(&self, nodes: &BTreeSet<u64>) -> bool {
-        let has_log = |node: &u64| self.matched(*node) + LAG_ENTRIES_MAX >= self.log().end;
-        nodes.iter().all(has_log)
+        nodes.iter().all(|&node| {
+            (node == self.raft.id || self.followers.has_answered(node))
+                && self.matched(node) + LAG_ENTRIES_MAX >= self.log().end
+        })
     }
 }

@@ -17,6 +17,7 @@ mod writes;
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, LazyLock};
 
 use anabranch_store::entry::{Entry, Position};
@@ -158,13 +159,16 @@ impl Replica {
         stepped.map_err(|error| library_error(&error))
     }
 
-    /// Runs `change`, unless the replica has stopped. An error in the middle of a change stops it.
+    /// Runs `change`, unless the replica has stopped. An error in the middle of a change stops it, and so does a failed
+    /// assertion of the library.
     pub(crate) fn try_change<T>(
         &mut self,
         change: impl FnOnce(&mut Self) -> Result<T, LogError>,
     ) -> Result<T, LogError> {
         self.check_running()?;
-        change(self).inspect_err(|error| self.fail(error.clone()))
+        let changed = catch_unwind(AssertUnwindSafe(|| change(self)));
+        let changed = changed.unwrap_or_else(|_| Err(LogError::Raft("panicked".to_owned())));
+        changed.inspect_err(|error| self.fail(error.clone()))
     }
 
     /// [`LogError::Reloading`] after a stop.

@@ -211,7 +211,11 @@ impl Replica {
         let Some(leader) = self.leadership() else {
             return;
         };
-        let (log, committed) = (self.raft.store(), self.raft.raft_log.committed);
+        let (log, mut committed) = (self.raft.store(), self.raft.raft_log.committed);
+        if count == 0 && previous_end < committed {
+            // A joining replica of 743f1a3 that has more entries would wait to apply them, and fail the probe.
+            committed = 0;
+        }
         let previous = log.position(previous_end);
         let mut request = messages::append_to_proto(leader, previous, log.position(committed));
         if count > 0 {
@@ -441,6 +445,14 @@ impl Replica {
         {
             self.followers.scheduled_commit_index = Some(self.raft.raft_log.committed);
             self.effects.push(Effect::CommitIndexLater);
+        }
+    }
+
+    /// For a follower that may have lost the commit index in a crash.
+    pub(crate) fn repeat_commit_index(&mut self, node: u64) {
+        if let Some(follower) = self.followers.of(node) {
+            follower.told_committed = 0;
+            self.announce_commit_index();
         }
     }
 

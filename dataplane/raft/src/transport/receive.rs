@@ -18,7 +18,7 @@ use crate::lifecycle::Lifecycle;
 use crate::membership::joining;
 use crate::pod_loop::ReplicaHandle;
 use crate::replica::Replica;
-use crate::types::{LeaderId, Vote};
+use crate::types::{LeaderId, Vote, end_of};
 
 /// How long the target of a leadership transfer waits for the rest of the leader's log.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(400);
@@ -68,7 +68,10 @@ impl Receiver<'_> {
             suspicion.leader_is_candidate = false;
             suspicion.leaderless_since = None;
         }
-        let (leader, committed) = (request.leader, request.committed);
+        // The replica can apply only what this request shows to be in the leader's log.
+        let end = end_of(request.previous) + request.entries.len() as u64;
+        let committed = request.committed.filter(|at| at.index < end);
+        let leader = request.leader;
         let answer = self.answer(&replica, |it| it.append_entries(request));
         let answer = answer.await?;
         if answer == Appended::Done && self.0.is_joining() {
@@ -96,6 +99,11 @@ impl Receiver<'_> {
         let replica = self.replica().await?;
         let candidate = request.vote.leader.node;
         if let Some(leader) = self.leader_other_than(candidate, &replica) {
+            // See `Election::wake_leader`.
+            replica.try_change(|it| {
+                it.repeat_commit_index(candidate);
+                Ok(())
+            })?;
             return Ok((false, Some(leader)));
         }
         if self.0.is_joining() {

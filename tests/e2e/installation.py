@@ -151,7 +151,10 @@ class Installation:
         """Everything in the stream, parents before children: for each partition key its records in the order of reading."""
         kinesis = self.kinesis()
         found: dict[str, list[tuple[int, str]]] = {}
-        shards = kinesis.list_shards(StreamName=stream)["Shards"]
+        pages = [kinesis.list_shards(StreamName=stream)]
+        while token := pages[-1].get("NextToken"):
+            pages.append(kinesis.list_shards(NextToken=token))
+        shards = [shard for page in pages for shard in page["Shards"]]
         for shard in sorted(shards, key=lambda shard: shard["ShardId"]):
             where = {"StreamName": stream, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
             iterator = kinesis.get_shard_iterator(**where)["ShardIterator"]

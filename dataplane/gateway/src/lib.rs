@@ -16,6 +16,7 @@ mod metrics;
 mod operations;
 mod own_operations;
 mod request;
+mod response_budget;
 mod routing;
 mod services;
 mod sign_outs;
@@ -27,12 +28,11 @@ pub use credentials::{
     CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, SharedKeys, WebIdentity,
 };
 pub use fanout::{EventStream, Subscriptions, store_positions};
-pub use http::{
-    AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission, ResponseBudget, is_read_only,
-};
+pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission, is_read_only};
 pub use metrics::Metrics;
 pub use operations::{OperationOutput, dispatch};
 pub use request::CallRates;
+pub use response_budget::ResponseBudget;
 pub use routing::{Invocation, InvocationIds};
 pub use services::Services;
 pub use sign_outs::SessionId;

@@ -15,6 +15,7 @@ use anabranch_wire::{ApiError, ErrorKind};
 use crate::fanout::Subscriptions;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
+use crate::response_budget::ResponseBudget;
 use crate::routing::InvocationIds;
 use crate::token_keys::TokenKeys;
 
@@ -44,6 +45,7 @@ pub struct Services {
     /// Rate limits of control-plane calls.
     pub calls: CallRates,
     pub invocation_ids: InvocationIds,
+    pub responses: ResponseBudget,
     /// How long a put waits for a reshard before it fails. Shorter than the timeout of every SDK.
     pub put_time_limit: Duration,
 }

@@ -87,7 +87,6 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
         authenticator,
         bodies: BodyBudget::new(body_bytes),
         puts: PutAdmission::new(body_bytes),
-        responses: ResponseBudget::new(options.memory.reads()),
         bounds: bounds(&services),
         body_time_limit: options.bounds.request_body_timeout,
     });
@@ -201,6 +200,7 @@ async fn services(
         states: Arc::clone(&shards) as Arc<dyn StateClient>,
         lags: anabranch_consumers::LagCache::default(),
         invocation_ids: anabranch_gateway::InvocationIds::default(),
+        responses: ResponseBudget::new(options.memory.reads()),
         offers_tables: options.tables,
         shards,
         keys,

@@ -9,7 +9,7 @@ use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::Manifests;
 use anabranch_domain::catalog::{Account, Snapshot};
 use anabranch_domain::{AccountId, InitialState, Region, ShardUid};
-use anabranch_gateway::{Metrics, Services, Subscriptions};
+use anabranch_gateway::{Metrics, ResponseBudget, Services, Subscriptions};
 use anabranch_process::{Clock, Entropy, StateCache, SystemClock, SystemEntropy};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardMetrics, ShardRegistry, StoreMetrics, Throttles,
@@ -158,6 +158,7 @@ pub(super) async fn assemble_on(
         states: states as Arc<dyn StateClient>,
         lags: anabranch_consumers::LagCache::default(),
         invocation_ids: anabranch_gateway::InvocationIds::default(),
+        responses: ResponseBudget::new(storage.memory.reads()),
         offers_tables: options.tables.are_on,
         calls: limits::call_rates(&options.limits),
         put_time_limit: PUT_TIME_LIMIT,

@@ -14,7 +14,7 @@ use anabranch_crds::DesiredStream;
 use anabranch_domain::AccountId;
 use anabranch_gateway::{
     AdminKey, Authenticator, BodyBudget, CredentialsFile, Gateway, KeySource, PutAdmission,
-    ResponseBudget, Services, store_positions,
+    Services, store_positions,
 };
 use anabranch_net::{
     CertificateMetrics, ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile,
@@ -411,7 +411,6 @@ fn gateway(
         bounds: bounds(&components.services),
         bodies: BodyBudget::new(body_bytes),
         puts: PutAdmission::new(body_bytes).with_listener(move || shards.budget().note_throttled()),
-        responses: ResponseBudget::new(memory.reads()),
         body_time_limit: options.bounds.request_body_timeout,
     }
 }

@@ -33,14 +33,32 @@ def create(server: Server, shards: int) -> str:
     return name
 
 
-def stalled_put(server: Server, length: int) -> socket.socket:
-    """A put whose body does not arrive."""
-    headers = {"Host": "localhost", "Content-Length": length, **Wire(server).headers("PutRecords", JSON_TYPE)}
+def begin_request(server: Server, action: str, length: int, body: bytes = b"") -> socket.socket:
+    headers = {"Host": "localhost", "Content-Length": length, **Wire(server).headers(action, JSON_TYPE)}
     connection = socket.create_connection(("127.0.0.1", server.port))
     connection.sendall(
-        ("POST / HTTP/1.1\r\n" + "".join(f"{name}: {value}\r\n" for name, value in headers.items()) + "\r\n").encode()
+        ("POST / HTTP/1.1\r\n" + "".join(f"{name}: {value}\r\n" for name, value in headers.items()) + "\r\n").encode() + body
     )
     return connection
+
+
+def stalled_put(server: Server, length: int) -> socket.socket:
+    """A put whose body does not arrive."""
+    return begin_request(server, "PutRecords", length)
+
+
+def test_consumers_that_do_not_receive_their_responses_stop_no_other():
+    with Server("--memory-limit=256MiB") as server, contextlib.ExitStack() as stack:
+        name, kinesis = create(server, 1), k.client(server)
+        for _ in range(3):
+            kinesis.put_records(StreamName=name, Records=[{"PartitionKey": "key", "Data": bytes(10_000)}] * 400)
+        where = {"StreamName": name, "ShardId": "shardId-000000000000", "ShardIteratorType": "TRIM_HORIZON"}
+        iterator = kinesis.get_shard_iterator(**where)["ShardIterator"]
+        body = json.dumps({"ShardIterator": iterator}).encode()
+        for _ in range(12):
+            stalled = stack.enter_context(begin_request(server, "GetRecords", len(body), body))
+            assert stalled.recv(12) == b"HTTP/1.1 200"
+        assert 0 < len(Wire(server).json("GetRecords", {"ShardIterator": iterator}).json()["Records"]) < 1_000
 
 
 def test_a_full_gateway_throttles_new_puts_but_not_the_retry_of_a_stored_one():

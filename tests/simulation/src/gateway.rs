@@ -94,6 +94,7 @@ impl Gateway {
             states: Arc::clone(&shards) as Arc<dyn StateClient>,
             lags: anabranch_consumers::LagCache::default(),
             invocation_ids: anabranch_gateway::InvocationIds::default(),
+            responses: anabranch_gateway::ResponseBudget::new(64 << 20),
             offers_tables: true,
             shards,
             keys: Arc::new(KeyFile::none()),

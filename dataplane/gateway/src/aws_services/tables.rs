@@ -232,6 +232,7 @@ mod tests {
             shards,
             lags: anabranch_consumers::LagCache::default(),
             invocation_ids: crate::InvocationIds::default(),
+            responses: crate::ResponseBudget::new(1 << 20),
             offers_tables: true,
             calls: CallRates::unlimited(),
             put_time_limit: TIME_LIMIT,

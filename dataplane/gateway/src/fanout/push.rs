@@ -208,9 +208,10 @@ impl PushState {
 
     async fn read(&mut self, freshness: Freshness) -> Result<ReadBatch, Event> {
         let push = &mut self.push;
+        let memory = push.services.responses.reserve(EVENT_BYTES_MAX);
         let limits = ReadLimits {
             records_max: EVENT_RECORDS_MAX,
-            bytes_max: EVENT_BYTES_MAX,
+            bytes_max: memory.bytes,
         };
         let from = ReadFrom::Resume(self.next);
         let shards = &push.services.shards;
@@ -249,7 +250,10 @@ impl PushState {
     /// Creates the frame of an event.
     fn frame(&mut self, event: Event) -> Option<Bytes> {
         match event {
-            Event::Records(batch) => Some(self.event_frame(&batch)),
+            Event::Records(batch) => {
+                let frame = self.event_frame(&batch);
+                Some(self.push.services.responses.count(frame))
+            }
             Event::Expired => {
                 self.stage = Stage::Ended;
                 None

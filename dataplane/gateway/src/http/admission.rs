@@ -15,10 +15,15 @@ const UNIT_BYTES: usize = 1024;
 /// How long a request waits for the budget before it is refused. Shorter than the timeout of every SDK.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// Small requests other than puts have memory of their own, so that reads and the status go on while puts fill the budget.
+const SMALL_BODY_BYTES_MAX: usize = 16 << 10;
+const SMALL_BODIES_BYTES: usize = 4 << 20;
+
 /// The budget for all request bodies.
 #[derive(Debug, Clone)]
 pub struct BodyBudget {
     units: Arc<Semaphore>,
+    small_units: Arc<Semaphore>,
 }
 
 /// A part of the budget. Dropping it returns the bytes.
@@ -38,7 +43,22 @@ impl BodyBudget {
         let units = (bytes / UNIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         Self {
             units: Arc::new(Semaphore::new(units)),
+            small_units: Arc::new(Semaphore::new(SMALL_BODIES_BYTES / UNIT_BYTES)),
         }
+    }
+
+    /// The budget for a request that is no put, and has this `Content-Length`.
+    pub(super) fn of_other(&self, length: Option<u64>) -> Self {
+        let mut budget = self.clone();
+        if length.is_some_and(|bytes| bytes <= SMALL_BODY_BYTES_MAX as u64) {
+            budget.units = Arc::clone(&self.small_units);
+        }
+        budget
+    }
+
+    /// Also true while a request waits, because it is given the bytes that are free.
+    pub(super) fn is_used_up(&self) -> bool {
+        self.units.available_permits() == 0
     }
 
     /// Takes `bytes` from the budget. Waits at most five seconds.
@@ -70,6 +90,14 @@ mod tests {
         assert!(budget.admit(1).await.is_err());
         drop(held);
         let _all = budget.admit(4096).await.expect("fits again");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn puts_leave_room_for_small_requests() {
+        let budget = BodyBudget::new(1 << 20);
+        let _all = budget.admit(1 << 20).await.expect("fits");
+        assert!(budget.of_other(Some(500)).admit(500).await.is_ok());
+        assert!(budget.of_other(None).admit(500).await.is_err());
     }
 
     #[tokio::test(start_paused = true)]

@@ -16,6 +16,9 @@ use crate::http::admission::{BodyBudget, BodyPermit};
 /// six bytes per escaped JSON character, doubled for hash keys and punctuation.
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// A client that sends nothing for this long loses its part of a budget that others need.
+const STALL_MAX: Duration = Duration::from_secs(10);
+
 /// A complete body with its part of the memory budget.
 #[derive(Debug)]
 pub(crate) struct AdmittedBody {
@@ -86,7 +89,13 @@ async fn collect(
 ) -> Result<AdmittedBody, BodyError> {
     let mut first: Option<Bytes> = None;
     let mut gathered = BytesMut::new();
-    while let Some(frame) = body.frame().await {
+    loop {
+        let frame = match timeout(STALL_MAX, body.frame()).await {
+            Ok(Some(frame)) => frame,
+            Ok(None) => break,
+            Err(_) if budget.is_used_up() => return Err(BodyError::TooSlow),
+            Err(_) => continue,
+        };
         let Ok(data) = frame.map_err(|_| BodyError::Broken)?.into_data() else {
             continue;
         };
@@ -145,6 +154,18 @@ mod tests {
         let pieces = vec![Bytes::from(vec![0; 1 << 20]); 17];
         let refused = read(in_pieces(pieces), &budget, TIMEOUT).await;
         assert_eq!(refused.expect_err("too large"), BodyError::TooLarge);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_body_ends_early_only_if_the_budget_is_used_up() {
+        for (others, time) in [(1 << 19, TIMEOUT), (1 << 20, STALL_MAX)] {
+            let (budget, start) = (BodyBudget::new(1 << 20), tokio::time::Instant::now());
+            let _others = budget.admit(others).await.expect("fits");
+            let stalled = stream::pending::<Result<Bytes, std::convert::Infallible>>();
+            let refused = read(Body::from_stream(stalled), &budget, TIMEOUT).await;
+            assert_eq!(refused.expect_err("slow"), BodyError::TooSlow);
+            assert_eq!(start.elapsed(), time);
+        }
     }
 
     #[tokio::test(start_paused = true)]

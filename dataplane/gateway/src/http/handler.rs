@@ -29,7 +29,7 @@ use crate::aws_services;
 use crate::http::admission::BodyBudget;
 use crate::http::authenticate::Authenticator;
 use crate::http::body::BodyError;
-use crate::http::overload::{PutAdmission, ResponseBudget};
+use crate::http::overload::PutAdmission;
 use crate::operations;
 use crate::own_operations::{self, CatalogOperation, OwnOperation};
 use crate::routing::Invocation;
@@ -44,7 +44,6 @@ pub struct Gateway {
     /// Memory budget for request bodies.
     pub bodies: BodyBudget,
     pub puts: PutAdmission,
-    pub responses: ResponseBudget,
     /// Configurable limits on the members of a request.
     pub bounds: Bounds,
     /// Timeout for receiving a body.
@@ -144,7 +143,10 @@ impl Gateway {
             }
         }
         let new_put = put.filter(|_| admitted_put.as_ref().is_some_and(|it| it.is_new));
-        let admitted = body::read(body, &self.bodies, self.body_time_limit)
+        let length = http_body::Body::size_hint(&body).exact();
+        let own_budget = put.is_none().then(|| self.bodies.of_other(length));
+        let budget = own_budget.as_ref().unwrap_or(&self.bodies);
+        let admitted = body::read(body, budget, self.body_time_limit)
             .await
             .map_err(|error| match (error, new_put) {
                 (BodyError::Busy, Some(put)) => throttle(put, Overload::Memory),
@@ -236,7 +238,7 @@ impl Gateway {
         let request = decode_within(action, codec, &document, self.bounds)?;
         match operations::dispatch(&self.services, &caller, codec, request, invocation).await? {
             operations::OperationOutput::Body(bytes) if action == Action::GetRecords => {
-                let counted = self.responses.admit(bytes);
+                let counted = self.services.responses.admit(bytes);
                 let counted = counted.ok_or_else(|| self.throttled("responses"))?;
                 Ok(operations::OperationOutput::Body(counted))
             }

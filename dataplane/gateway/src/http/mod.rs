@@ -16,5 +16,5 @@ pub use admin_key::AdminKey;
 pub use admission::BodyBudget;
 pub use authenticate::Authenticator;
 pub use handler::{Gateway, is_read_only};
-pub use overload::{PutAdmission, ResponseBudget};
+pub use overload::PutAdmission;
 pub(crate) use request_id::RequestId;

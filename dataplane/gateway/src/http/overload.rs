@@ -3,12 +3,11 @@
 //! Invariant: a throttled request stores nothing, and neither did an earlier attempt of its call. A retry whose earlier attempts
 //! this gateway has not all throttled goes on, and gets the sequence numbers of what they stored.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_process::{Admission, Overload};
-use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use twox_hash::XxHash3_128;
@@ -18,8 +17,6 @@ use crate::routing::Invocation;
 /// Half of the target of the shards, so that a single server throttles here first, where it costs less.
 const DELAY_TARGET: Duration = Duration::from_millis(250);
 const BUSY_PERIOD: Duration = Duration::from_millis(250);
-/// A consumer that keeps up gets no more, and is never throttled for the memory of others.
-const SMALL_RESPONSE_BYTES: usize = 512 << 10;
 
 /// The unfinished puts of a gateway.
 pub struct PutAdmission {
@@ -155,51 +152,6 @@ impl ThrottledCalls {
     }
 }
 
-/// The memory of large `GetRecords` responses that clients have not received yet.
-#[derive(Debug)]
-pub struct ResponseBudget {
-    used: Arc<AtomicUsize>,
-    bytes_max: usize,
-}
-
-struct CountedResponse {
-    bytes: Bytes,
-    used: Arc<AtomicUsize>,
-}
-
-impl ResponseBudget {
-    pub fn new(bytes_max: usize) -> Self {
-        Self {
-            used: Arc::default(),
-            bytes_max,
-        }
-    }
-
-    /// Counts `bytes` until they are dropped. `None` if they do not fit beside the others.
-    pub(super) fn admit(&self, bytes: Bytes) -> Option<Bytes> {
-        if bytes.len() <= SMALL_RESPONSE_BYTES {
-            return Some(bytes);
-        }
-        let before = self.used.fetch_add(bytes.len(), Relaxed);
-        let fits = before == 0 || before + bytes.len() <= self.bytes_max;
-        let used = Arc::clone(&self.used);
-        let counted = CountedResponse { bytes, used };
-        fits.then(|| Bytes::from_owner(counted))
-    }
-}
-
-impl AsRef<[u8]> for CountedResponse {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl Drop for CountedResponse {
-    fn drop(&mut self) {
-        self.used.fetch_sub(self.bytes.len(), Relaxed);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,16 +183,5 @@ mod tests {
         assert_eq!(attempt(&puts, "throttled", 3), Some(1));
         assert_eq!(attempt(&puts, "throttled", 3), Some(3));
         assert_eq!(attempt(&puts, "throttled", 4), Some(4));
-    }
-
-    #[test]
-    fn a_large_response_counts_until_its_last_part_is_sent() {
-        let budget = ResponseBudget::new(BYTES);
-        let response = Bytes::from(vec![0; 2 * BYTES]);
-        let rest = budget.admit(response.clone()).expect("alone").slice(9..);
-        assert!(budget.admit(response.clone()).is_none());
-        assert!(budget.admit(response.slice(..1_000)).is_some());
-        drop(rest);
-        assert!(budget.admit(response).is_some());
     }
 }

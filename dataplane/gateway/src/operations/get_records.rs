@@ -42,7 +42,7 @@ pub(crate) async fn execute(
     let request_limits = services.snapshot().limits.request;
     let limits = ReadLimits {
         records_max: records_max(input.limit, request_limits.get_records_count),
-        bytes_max: bytes_max(request_limits.get_records_bytes),
+        bytes_max: (services.responses).read_limit(bytes_max(request_limits.get_records_bytes)),
     };
     let from = checkpoint::start_of(services, (&stream, &shard), &iterator).await?;
     let read = services

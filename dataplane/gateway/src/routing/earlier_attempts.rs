@@ -12,6 +12,7 @@ use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::Retry;
 use tracing::warn;
 
+use super::failure_log::FailureLog;
 use super::{Call, Outcome, PutTracker};
 use crate::services::Services;
 
@@ -37,7 +38,10 @@ pub(super) async fn look_up(
             Ok(runs) => stored.extend(outcomes_of(shard, &runs, tracker)),
             Err(_) if shard.status.is_closed() && !waits_for_closed => {}
             Err(error) if !shard.status.is_closed() && error.retry() == Retry::Never => {
-                warn!(stream = %stream.name, shard = %shard.id, %error, "lookup of a retried call failed");
+                static FAILURES: FailureLog = FailureLog::new();
+                if let Some(unlogged) = FAILURES.count() {
+                    warn!(stream = %stream.name, shard = %shard.id, %error, unlogged, "lookup of a retried call failed");
+                }
                 failed.insert(shard.id);
             }
             Err(_) => waiting.extend(open),

@@ -9,6 +9,7 @@
 //! If an SDK retries the put, each attempt first looks up what the earlier ones have stored.
 
 mod earlier_attempts;
+mod failure_log;
 mod invocation;
 mod key_order;
 mod put_tracker;
@@ -29,6 +30,7 @@ pub(crate) use put_tracker::{Outcome, PutTracker};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
+use self::failure_log::FailureLog;
 use crate::services::Services;
 
 /// The pause after the first attempt. It doubles up to [`RETRY_PAUSE_MAX`]. A catalog change ends a pause early.
@@ -253,7 +255,10 @@ fn set_outcome(
             tracker.put_back(part.places.iter().copied());
         }
         Err(failed) => {
-            warn!(stream = %stream.name, shard = %shard.id, records = part.places.len(), %failed, "append failed");
+            static FAILURES: FailureLog = FailureLog::new();
+            if let Some(unlogged) = FAILURES.count() {
+                warn!(stream = %stream.name, shard = %shard.id, records = part.places.len(), %failed, unlogged, "append failed");
+            }
             let outcome = match (failed, part.attempt) {
                 // If the attempt is repeated, the earlier one may have written the records.
                 (AppendError::StorageLow, Attempt::First) => Outcome::StorageLow,

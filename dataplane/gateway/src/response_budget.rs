@@ -1,0 +1,126 @@
+//! The memory of records that consumers have not received yet: `GetRecords` responses, and events of subscriptions.
+//!
+//! As it fills, reads get smaller. So consumers that stall slow the others down, but do not stop them.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use bytes::Bytes;
+
+/// The smallest read. A socket takes that much at once, so its memory is soon free again.
+const READ_BYTES_MIN: usize = 64 << 10;
+/// A response of at most this size is never throttled for the memory of others.
+const SMALL_RESPONSE_BYTES: usize = 512 << 10;
+
+#[derive(Debug)]
+pub struct ResponseBudget {
+    unsent: Arc<AtomicUsize>,
+    /// What subscriptions are reading.
+    reserved: Arc<AtomicUsize>,
+    bytes_max: usize,
+}
+
+/// Bytes that count until this is dropped.
+pub(crate) struct Share {
+    pub bytes: usize,
+    total: Arc<AtomicUsize>,
+}
+
+struct Counted {
+    bytes: Bytes,
+    _share: Share,
+}
+
+impl ResponseBudget {
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            unsent: Arc::default(),
+            reserved: Arc::default(),
+            bytes_max,
+        }
+    }
+
+    /// How much of `wanted` a `GetRecords` may read.
+    pub(crate) fn read_limit(&self, wanted: usize) -> usize {
+        self.limit(wanted, self.unsent.load(Relaxed))
+    }
+
+    /// How much of `wanted` a subscription may read. Its event cannot be throttled afterwards, so concurrent reads count too.
+    pub(crate) fn reserve(&self, wanted: usize) -> Share {
+        let used = self.unsent.load(Relaxed) + self.reserved.load(Relaxed);
+        Share::of(&self.reserved, self.limit(wanted, used))
+    }
+
+    /// Half of what is free, because base64 makes the records larger.
+    fn limit(&self, wanted: usize, used: usize) -> usize {
+        let free = self.bytes_max.saturating_sub(used);
+        wanted.min((free / 2).max(READ_BYTES_MIN))
+    }
+
+    /// Counts `bytes` until their last part is dropped.
+    pub(crate) fn count(&self, bytes: Bytes) -> Bytes {
+        let share = Share::of(&self.unsent, bytes.len());
+        Bytes::from_owner(Counted {
+            bytes,
+            _share: share,
+        })
+    }
+
+    /// Like [`Self::count`]. `None` if `bytes` are large and do not fit beside the others.
+    pub(crate) fn admit(&self, bytes: Bytes) -> Option<Bytes> {
+        let (length, counted) = (bytes.len(), self.count(bytes));
+        let fits = self.unsent.load(Relaxed) <= self.bytes_max.max(length);
+        (fits || length <= SMALL_RESPONSE_BYTES).then_some(counted)
+    }
+}
+
+impl Share {
+    fn of(total: &Arc<AtomicUsize>, bytes: usize) -> Self {
+        total.fetch_add(bytes, Relaxed);
+        let total = Arc::clone(total);
+        Self { bytes, total }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BYTES: usize = 1 << 20;
+
+    #[test]
+    fn a_large_response_counts_until_its_last_part_is_sent() {
+        let budget = ResponseBudget::new(BYTES);
+        let response = Bytes::from(vec![0; 2 * BYTES]);
+        let rest = budget.admit(response.clone()).expect("alone").slice(9..);
+        assert!(budget.admit(response.clone()).is_none());
+        assert!(budget.admit(response.slice(..1_000)).is_some());
+        assert_eq!(budget.read_limit(BYTES), READ_BYTES_MIN);
+        drop(rest);
+        assert_eq!(budget.read_limit(BYTES), BYTES / 2);
+        assert!(budget.admit(response).is_some());
+    }
+
+    #[test]
+    fn concurrent_reads_of_subscriptions_share_the_memory_and_leave_polls_alone() {
+        let budget = ResponseBudget::new(8 * BYTES);
+        let shares: Vec<_> = (0..100).map(|_| budget.reserve(BYTES)).collect();
+        let total: usize = shares.iter().map(|share| share.bytes).sum();
+        assert!(total <= 8 * BYTES + 100 * READ_BYTES_MIN);
+        assert_eq!(budget.read_limit(BYTES), BYTES);
+        drop(shares);
+        assert_eq!(budget.reserve(BYTES).bytes, BYTES);
+    }
+}

@@ -14,6 +14,7 @@ use hyper_util::service::TowerToHyperService;
 use prometheus::{Encoder, Registry, TextEncoder};
 
 use crate::deprecated_metrics::with_deprecated_names;
+use crate::scrape_thread;
 
 /// Returns the reason if the node is not ready.
 pub(crate) type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
@@ -84,8 +85,8 @@ fn probe(result: Result<(), String>, success: &'static str) -> Response {
 
 async fn metrics(State(admin): State<Admin>) -> Response {
     // The series of thousands of shards take long enough to delay puts.
-    let scraped = tokio::task::spawn_blocking(move || scrape(&admin)).await;
-    scraped.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+    let scraped = scrape_thread::run(move || scrape(&admin)).await;
+    scraped.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
 fn scrape(admin: &Admin) -> Response {

@@ -10,6 +10,7 @@ mod deprecated_metrics;
 mod entropy;
 mod latency_buckets;
 pub mod logging;
+mod scrape_thread;
 mod state_cache;
 mod stop_signal;
 

@@ -1,0 +1,60 @@
+//! One thread for all scrapes of the process.
+//!
+//! A scrape needs memory for each series, and glibc keeps freed memory for the thread that used it. On changing threads, the
+//! process would keep that much for each of them.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::LazyLock;
+use std::thread;
+
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot};
+
+/// Further callers wait for a place.
+const QUEUED_MAX: usize = 16;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+static JOBS: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {
+    let (jobs, mut queue) = mpsc::channel::<Job>(QUEUED_MAX);
+    let started = thread::Builder::new()
+        .name("scrape".to_owned())
+        .spawn(move || {
+            while let Some(job) = queue.blocking_recv() {
+                // Its caller gets no result.
+                let _ = catch_unwind(AssertUnwindSafe(job));
+            }
+        });
+    if let Err(error) = started {
+        tracing::error!(%error, "cannot start the thread for metrics");
+    }
+    jobs
+});
+
+/// `None` if `scrape` panics, or there is no thread.
+pub(crate) async fn run<T: Send + 'static>(
+    scrape: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let (runtime, (sender, result)) = (Handle::current(), oneshot::channel());
+    let job = move || {
+        if !sender.is_closed() {
+            let _context = runtime.enter();
+            let _ = sender.send(scrape());
+        }
+    };
+    JOBS.send(Box::new(job)).await.ok()?;
+    result.await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn all_scrapes_run_on_one_thread_also_after_a_panic() {
+        let id = || thread::current().id();
+        let first = run(id).await.expect("it runs");
+        assert_eq!(run(|| panic!("a collector")).await, None::<()>);
+        assert_eq!(tokio::join!(run(id), run(id)), (Some(first), Some(first)));
+    }
+}

@@ -9,8 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 
 use super::Journal;
 
-/// Memory that an entry needs besides its bytes: its slots in two queues and the reference counts of its buffer.
-const ENTRY_OVERHEAD_BYTES: usize = 256;
+/// Memory that an entry needs besides its bytes: its slots in two queues, their spare room, and the reference counts of its buffer.
+const ENTRY_OVERHEAD_BYTES: usize = 384;
 
 #[derive(Debug)]
 pub struct TailCache {

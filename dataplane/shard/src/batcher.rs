@@ -73,9 +73,10 @@ impl Batcher {
         entry_position: EntryPosition,
     ) -> Option<(EntryBuilder, Vec<BatchedAppend>)> {
         let first = self.appends.first()?;
+        let capacity = self.bytes + self.appends.len() * BatchBuilder::APPEND_BYTES;
         let mut batch = match first.append.encryption_key.clone() {
-            Some(key) => BatchBuilder::encrypted(self.bytes, key),
-            None => BatchBuilder::plain(self.bytes),
+            Some(key) => BatchBuilder::encrypted(capacity, key),
+            None => BatchBuilder::plain(capacity),
         };
         let mut batched = Vec::with_capacity(self.appends.len());
         for queued in self.appends {

@@ -55,6 +55,10 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
+    /// What the token and the call of an append usually take. Callers add it to the capacity: a reallocation would copy all
+    /// records, and spare room would stay in the tail cache without being counted.
+    pub const APPEND_BYTES: usize = 2 * TOKEN_LEN;
+
     /// Starts a batch of unencrypted records, with capacity for `records_bytes` ([`stored_len`]).
     pub fn plain(records_bytes: usize) -> Self {
         Self::new(records_bytes, None)
@@ -73,8 +77,7 @@ impl BatchBuilder {
             } else {
                 0
             };
-        // Reserve space for a few tokens: a reallocation would copy all records.
-        let mut buffer = BytesMut::with_capacity(front + records_bytes + TAG_LEN + 32 * TOKEN_LEN);
+        let mut buffer = BytesMut::with_capacity(front + records_bytes + TAG_LEN);
         buffer.resize(front, 0);
         Self {
             buffer,

@@ -195,6 +195,9 @@ class Faults:
 
     def is_whole(self) -> bool:
         """Whether every shard has three voters, a leader and three pods that are ready."""
+        # The `Shard` objects of a wide stream follow later, and listing them keeps the API server busy.
+        if self.stream.is_wide and self.installation.condition(self.stream.name, "Degraded").get("status") != "False":
+            return False
         shards = self.installation.get("shards", "--selector", f"anabranch.dev/stream={self.stream.name}")["items"]
         alive = [it for it in shards if it["status"].get("phase") not in ("Closed", "Expired")]
         readiness = "jsonpath={.items[*].status.containerStatuses[*].ready}"

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::apply::voters_with_disk;
-use super::plan::next_action;
+use super::plan::{ReplicaAction, next_action};
 use super::transfer_cooldown::TransferCooldown;
 use crate::disks::DiskMonitor;
 use crate::failures::Failures;
@@ -29,6 +29,10 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(300);
 const DEBOUNCE: Duration = Duration::from_millis(250);
 /// A reconcile asks the leader of every shard. While no replica is changing, that time grows with their number.
 const DEBOUNCE_PER_SHARD: Duration = Duration::from_millis(3);
+
+/// After this time in a round, shards whose replicas are changing keep their status. The writes are made one at a time, and the
+/// repair of hundreds of shards must not wait for them.
+const STATUS_WRITES_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub struct ReplicaController {
     pub(super) catalog: Arc<KubernetesCatalog>,
@@ -102,11 +106,17 @@ impl ReplicaController {
             }
         }
         let disks = &disk_report.disks;
+        let writes_end = Instant::now() + STATUS_WRITES_TIME_MAX;
         let reconciles = members
             .into_iter()
             .map(|(stream, shard, known_voters)| async move {
-                self.reconcile_shard(ShardTarget::of(&stream, &shard), &known_voters, disks)
-                    .await
+                self.reconcile_shard(
+                    ShardTarget::of(&stream, &shard),
+                    &known_voters,
+                    disks,
+                    writes_end,
+                )
+                .await
             });
         let has_changed: Vec<bool> = stream::iter(reconciles)
             .buffer_unordered(CONCURRENT_SHARDS)
@@ -127,6 +137,7 @@ impl ReplicaController {
         target: ShardTarget<'_>,
         known_voters: &[PodName],
         disks: &BTreeMap<PodName, Disk>,
+        writes_end: Instant,
     ) -> bool {
         let shard = target.shard;
         // The only replica is on its assigned pod and no other pod has a log: no request to the leader is needed. If
@@ -156,11 +167,14 @@ impl ReplicaController {
         let holders: Vec<_> = holders.map(|(pod, _)| pod.clone()).collect();
         let has_changed = match self.remote.roles(target, &holders).await {
             Ok(Some((leader, voters))) => {
-                self.write_status(target, Some(&leader), &voters_with_disk(&voters, disks))
-                    .await;
                 let may_lead = |pod: &PodName| self.transfer_cooldown().may_lead(shard.uid, pod);
                 let roles = (&leader, voters.as_slice());
                 let action = next_action(shard.uid, &shard.replicas, roles, disks, may_lead);
+                let is_changing = matches!(action, ReplicaAction::ChangeReplicas { .. });
+                if !is_changing || Instant::now() < writes_end {
+                    self.write_status(target, Some(&leader), &voters_with_disk(&voters, disks))
+                        .await;
+                }
                 self.apply(target, action).await
             }
             Ok(None) => Ok(false),

@@ -10,7 +10,7 @@ from harness.cluster import Cluster
 from harness.nightly import NIGHTLY
 from harness.server import Server
 
-pytest_plugins = ("harness.cluster_fixtures",)
+pytest_plugins = ("harness.buckets", "harness.cluster_fixtures")
 
 # An AWS SDK that misses a region or a key asks the EC2 metadata address. Every process of a test inherits this.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"

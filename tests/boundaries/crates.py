@@ -20,11 +20,13 @@ LAYERS = {
     "process": "",
     "store": "",
     "store-rocksdb": "store",
+    "bucket": "store",
+    "backup": "bucket process store",
     "user-files": "",
     "net": "user-files",
     "raft": "net process store",
     "shard-api": "net process store user-files",
-    "shard": "net process raft shard-api store",
+    "shard": "backup bucket net process raft shard-api store",
     "state": "process shard shard-api store",
     "consumers": "process shard-api",
     "tables": "consumers shard-api state wire",
@@ -34,9 +36,9 @@ LAYERS = {
     "gateway": "catalog consumers net process shard-api status store user-files wire",
     "client": "user-files wire",
     "console": "gateway wire",
-    "pipes": "client consumers crds wire",
+    "pipes": "bucket client consumers crds wire",
     "crds": "user-files",
-    "operator": "catalog catalog-kube consumers crds net process shard-api user-files",
+    "operator": "backup bucket catalog catalog-kube consumers crds net process shard-api user-files",
 }
 NOT_IN_THE_OPERATOR = ("rocksdb", "raft")
 FILE_LINES_MAX = 600

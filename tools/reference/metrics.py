@@ -14,6 +14,8 @@ from reference.markdown import SourceError, code, codes, document, table
 RENAMED = "dataplane/process/src/deprecated_metrics.rs"
 #: Which processes export the metrics of a source. The first prefix that matches counts.
 PROCESSES = {
+    "dataplane/backup/": "operator, standalone",
+    "dataplane/bucket/": "operator, shard pod, standalone",
     "dataplane/catalog/": "operator, standalone",
     "dataplane/consumers/": "operator, standalone",
     "dataplane/gateway/": "gateway, standalone",

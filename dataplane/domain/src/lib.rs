@@ -30,6 +30,8 @@
 //! | How much traffic did a shard have in the last days? | [`load_history`] |
 //! | Which limits apply? | [`quota`], [`throttle`] |
 //! | Where does a reader continue, and what has expired? | [`iterator`], [`retention`] |
+//! | What goes to the bucket, and what leaves a volume? | [`tiering`] |
+//! | What does a restore point contain, and what may leave the bucket? | [`backup`] |
 //! | Does a shard accept writes, and may one of its pods stop? | [`health`] |
 //! | Who may perform an action? | [`access`] |
 //! | Do all pods understand a stored kind or a message? | [`feature_level`] |
@@ -37,6 +39,7 @@
 
 pub mod access;
 pub mod autoscale;
+pub mod backup;
 pub mod catalog;
 mod error_text;
 pub mod feature_level;
@@ -61,6 +64,7 @@ pub mod sequence_number;
 pub mod shard_id;
 pub mod shard_state;
 pub mod throttle;
+pub mod tiering;
 pub mod time;
 
 pub use error_text::{join_causes, with_causes};

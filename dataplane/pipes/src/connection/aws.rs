@@ -3,16 +3,20 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use anabranch_bucket::aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
 use anabranch_client::Credentials;
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
 use reqwest::Method;
 use reqwest::header::{HeaderMap, HeaderValue};
 use ring::digest::{SHA256, digest};
 
-use super::aws_identity::{IdentitySource, NO_CREDENTIALS};
-use super::renewing::Renewing;
+use super::http::client_builder;
+use super::tls::{TlsMaterial, Verification};
 use super::{Connector, wrong};
 use crate::targets::DeliveryError;
+
+const NO_CREDENTIALS: &str =
+    "no AWS credentials: set credentials to the name of a Secret, or give the workers an IAM role";
 
 /// Keys from a Secret, or temporary keys of the process. Clones share those.
 #[derive(Clone, Debug)]
@@ -20,11 +24,11 @@ pub(crate) struct AwsCredentials(Arc<Keys>);
 
 #[derive(Debug)]
 enum Keys {
-    Fixed(Credentials),
+    Fixed(AwsKeys),
     Temporary {
         source: Arc<IdentitySource>,
         region: String,
-        current: Renewing<Credentials>,
+        current: Renewing<AwsKeys>,
     },
 }
 
@@ -58,33 +62,51 @@ impl Connector<'_> {
         AwsCredentials(Arc::new(Keys::Temporary {
             source: Arc::clone(&self.connections.identity),
             region: region.to_owned(),
-            current: Renewing::new(),
+            current: Renewing::default(),
         }))
     }
 }
 
 impl AwsCredentials {
     pub(crate) fn fixed(credentials: Credentials) -> Self {
-        Self(Arc::new(Keys::Fixed(credentials)))
+        Self(Arc::new(Keys::Fixed(AwsKeys {
+            access_key_id: credentials.access_key_id,
+            secret_access_key: credentials.secret_access_key,
+            session_token: credentials.session_token,
+        })))
     }
 
     pub(crate) async fn get(&self) -> Result<Credentials, DeliveryError> {
         let keys = match &*self.0 {
-            Keys::Fixed(credentials) => credentials.clone(),
+            Keys::Fixed(keys) => keys.clone(),
             Keys::Temporary {
                 source,
                 region,
                 current,
-            } => current.get(source.fetch(region)).await?,
+            } => {
+                let fetch = async {
+                    let tls = TlsMaterial::default().config(Verification::ChainAndName)?;
+                    let fetched = source.fetch(region, || client_builder(tls.clone())).await;
+                    fetched.map_err(identity_failure)
+                };
+                current.get(fetch).await?
+            }
         };
-        // The signer of object_store panics on a value that no header can hold.
-        let fits = |text: &str| HeaderValue::from_str(text).is_ok();
-        if !(fits(&keys.access_key_id) && keys.session_token.as_deref().is_none_or(fits)) {
-            return Err(wrong(
-                "the AWS credentials have a control character: remove it",
-            ));
-        }
-        Ok(keys)
+        let keys = keys.checked().map_err(identity_failure)?;
+        Ok(Credentials {
+            access_key_id: keys.access_key_id,
+            secret_access_key: keys.secret_access_key,
+            session_token: keys.session_token,
+        })
+    }
+}
+
+fn identity_failure(error: IdentityError) -> DeliveryError {
+    match error {
+        IdentityError::Missing(None) => wrong(NO_CREDENTIALS),
+        IdentityError::Missing(Some(reason)) => wrong(format!("{NO_CREDENTIALS} ({reason})")),
+        IdentityError::Configuration(message) => wrong(message),
+        IdentityError::Unavailable(message) => DeliveryError::Target(message),
     }
 }
 
@@ -120,53 +142,5 @@ impl AwsSigner {
         let now = AmzDate::from_system_time(SystemTime::now());
         let result = signer.sign(method, &uri, headers, body, now);
         result.map_err(|error| wrong(format!("cannot sign the request: {error}")))
-    }
-}
-
-/// Whether `text` has the form of `eu-central-1` or `us-gov-west-1`.
-pub(crate) fn is_aws_region(text: &str) -> bool {
-    let parts: Vec<&str> = text.split('-').collect();
-    let [area, words @ .., number] = &parts[..] else {
-        return false;
-    };
-    let is_word = |word: &&str| !word.is_empty() && word.bytes().all(|it| it.is_ascii_lowercase());
-    area.len() <= 4
-        && is_word(area)
-        && !words.is_empty()
-        && words.iter().all(is_word)
-        && number.parse::<u8>().is_ok()
-}
-
-/// The regional endpoint of a service.
-pub(crate) fn aws_endpoint(service: &str, region: &str) -> String {
-    let suffix = if region.starts_with("cn-") { ".cn" } else { "" };
-    format!("https://{service}.{region}.amazonaws.com{suffix}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_region_cannot_name_another_host() {
-        for region in [
-            "eu-central-1",
-            "us-gov-west-1",
-            "cn-north-1",
-            "eusc-de-east-1",
-        ] {
-            assert!(is_aws_region(region), "{region}");
-        }
-        for text in [
-            "",
-            "auto",
-            "s3",
-            "s3-us-west-2",
-            "a.example/-b-1",
-            "us-1",
-            "us--1",
-        ] {
-            assert!(!is_aws_region(text), "{text}");
-        }
     }
 }

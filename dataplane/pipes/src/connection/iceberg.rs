@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_bucket::aws::Renewing;
 use anabranch_crds::pipe::IcebergTarget;
 use anabranch_domain::with_causes;
 use async_trait::async_trait;
@@ -17,7 +18,6 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName};
 use serde_json::Value;
 
 use super::http::{CONNECT_TIMEOUT, sensitive_header};
-use super::renewing::Renewing;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
 use super::{AwsSigner, Connector, S3Stores, connection_failure, wrong};
@@ -76,7 +76,7 @@ impl Connector<'_> {
             .timeout(TIMEOUT);
         let client = client.build().map_err(|error| wrong(with_causes(&error)))?;
         let mut builder = RestCatalogBuilder::default().with_client(client);
-        let token = CatalogToken(Arc::new(Renewing::new()));
+        let token = CatalogToken(Arc::new(Renewing::default()));
         let is = |name: &str, value: &str| {
             properties
                 .get(name)

@@ -5,24 +5,23 @@
 //! **Invariants:** no client follows a redirect, every request has a deadline, and no error shows the value of a Secret.
 
 mod aws;
-mod aws_identity;
 mod http;
 mod iceberg;
 mod postgres;
 mod postgres_url;
-mod renewing;
 mod s3;
 mod tls;
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::Arc;
 
+use anabranch_bucket::aws::IdentitySource;
+pub(crate) use anabranch_bucket::aws::{aws_endpoint, is_aws_region};
+pub(crate) use anabranch_bucket::cause;
 use anabranch_crds::Secrets;
 use anabranch_crds::pipe::SecretKey;
 
-pub(crate) use self::aws::{AwsCredentials, AwsSigner, aws_endpoint, is_aws_region};
-use self::aws_identity::IdentitySource;
+pub(crate) use self::aws::{AwsCredentials, AwsSigner};
 pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
 pub(crate) use self::iceberg::CatalogToken;
 pub(crate) use self::postgres::{PostgresPool, is_row_error, postgres_failure, quote, quote_table};
@@ -89,21 +88,6 @@ impl<'a> Connector<'a> {
         let secret = self.secrets.get(name);
         secret.ok_or_else(|| wrong(format!("the Secret {name} does not exist: create it")))
     }
-}
-
-/// The first error of this type among `error` and its causes.
-pub(crate) fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
-    let mut causes = std::iter::successors(Some(error), |error| {
-        // The source of an I/O error is not the error that it wraps, but the source of that one.
-        match error
-            .downcast_ref::<std::io::Error>()
-            .and_then(std::io::Error::get_ref)
-        {
-            Some(wrapped) => Some(wrapped as &(dyn Error + 'static)),
-            None => (*error).source(),
-        }
-    });
-    causes.find_map(<dyn Error>::downcast_ref)
 }
 
 fn wrong(message: impl Into<String>) -> DeliveryError {

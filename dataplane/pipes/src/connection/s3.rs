@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_bucket::aws::{Refusal, Refusals, Transport};
 use anabranch_client::Credentials;
 use anabranch_crds::pipe::S3Location;
 use anabranch_domain::with_causes;
@@ -12,23 +13,16 @@ use iceberg::io::{
     CLIENT_REGION, S3_ACCESS_KEY_ID, S3_ENDPOINT, S3_REGION, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN,
 };
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential};
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
-};
-use object_store::{ClientOptions, CredentialProvider, RetryConfig};
-use reqwest::{Method, StatusCode, Url};
+use object_store::{CredentialProvider, RetryConfig};
+use reqwest::Url;
 use rustls::ClientConfig;
-use serde::Deserialize;
-use tokio::time::timeout;
 
 use super::http::{CHECK_CLOCK, build, client_builder};
 use super::{AwsCredentials, Connector, cause, connection_failure, wrong};
-use crate::targets::{DeliveryError, shorten};
+use crate::targets::DeliveryError;
 
-/// How long the response to a request without a body may take.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// An upload may be this slow, in bytes a millisecond: 512 MiB in about nine minutes.
-const UPLOAD_RATE_MIN: usize = 1_000;
+/// No retry starts later.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// For a whole exchange, with the body of the response.
 const TIMEOUT: Duration = Duration::from_mins(10);
 /// The engine retries as well, and reports the error meanwhile.
@@ -43,7 +37,7 @@ impl Connector<'_> {
             ..
         } = location;
         let credentials = self.aws(location.credentials.as_deref(), region)?;
-        let transport = Transport::new(self.tls(location.tls.as_ref())?)?;
+        let transport = transport(self.tls(location.tls.as_ref())?)?;
         store(bucket, region, endpoint.as_deref(), credentials, transport)
     }
 }
@@ -55,7 +49,7 @@ pub(crate) struct S3Stores(Option<(Transport, AwsCredentials)>);
 impl S3Stores {
     /// `identity` serves if the properties of a table have no keys.
     pub(super) fn new(tls: ClientConfig, identity: AwsCredentials) -> Result<Self, DeliveryError> {
-        Ok(Self(Some((Transport::new(tls)?, identity))))
+        Ok(Self(Some((transport(tls)?, identity))))
     }
 
     pub(crate) fn open(
@@ -120,7 +114,7 @@ fn store(
     }
     let retry = RetryConfig {
         max_retries: RETRIES_MAX,
-        retry_timeout: RESPONSE_TIMEOUT,
+        retry_timeout: RETRY_TIMEOUT,
         ..RetryConfig::default()
     };
     let mut builder = AmazonS3Builder::new()
@@ -151,11 +145,9 @@ pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
             | object_store::Error::Unauthenticated { .. },
             _,
         ) => "check the credentials and their permissions",
-        (_, Some(it)) if it.code == CLOCK_SKEW => CHECK_CLOCK,
-        (_, Some(it)) if it.code == "NoSuchBucket" => "create the bucket",
-        (_, Some(it)) if it.status == 301 || it.code == "AuthorizationHeaderMalformed" => {
-            "check the region"
-        }
+        (_, Some(it)) if it.is_clock_skew() => CHECK_CLOCK,
+        (_, Some(it)) if it.is_missing_bucket() => "create the bucket",
+        (_, Some(it)) if it.is_wrong_region() => "check the region",
         _ => return connection_failure(error, message),
     };
     wrong(format!("{message}: {hint}"))
@@ -164,26 +156,6 @@ pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
 /// Whether the store lacks the method or a header of the request.
 pub(crate) fn is_not_implemented(error: &object_store::Error) -> bool {
     cause::<Refusal>(error).is_some_and(|it| it.status == 501 || it.code == "NotImplemented")
-}
-
-/// The code for a signature whose time is more than 15 minutes off.
-const CLOCK_SKEW: &str = "RequestTimeTooSkewed";
-
-/// An error response. The library keeps the status and the body of those that it has no variant for in a private type.
-/// Source: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
-#[derive(Debug, thiserror::Error)]
-#[error("{status}: {reason}")]
-struct Refusal {
-    status: StatusCode,
-    code: String,
-    reason: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ErrorBody {
-    code: String,
-    message: String,
 }
 
 #[async_trait]
@@ -206,55 +178,7 @@ impl CredentialProvider for AwsCredentials {
     }
 }
 
-/// An HTTP client whose deadline grows with the body of the request.
-#[derive(Clone, Debug)]
-struct Transport(reqwest::Client);
-
-impl Transport {
-    fn new(tls: ClientConfig) -> Result<Self, DeliveryError> {
-        build(client_builder(tls).timeout(TIMEOUT)).map(Self)
-    }
-}
-
-impl HttpConnector for Transport {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
-    }
-}
-
-#[async_trait]
-impl HttpService for Transport {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let upload_ms = request.body().content_length() / UPLOAD_RATE_MIN;
-        let limit = RESPONSE_TIMEOUT + Duration::from_millis(upload_ms as u64);
-        let is_put = request.method() == Method::PUT;
-        let response = timeout(limit, HttpService::call(&self.0, request)).await;
-        let response =
-            response.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))??;
-        let status = response.status();
-        if !matches!(
-            (status.as_u16(), is_put),
-            (301 | 400 | 403 | 501, _) | (404, true)
-        ) {
-            return Ok(response);
-        }
-        let (head, body) = response.into_parts();
-        let body = body.bytes().await?;
-        let parsed = quick_xml::de::from_str::<ErrorBody>(&String::from_utf8_lossy(&body));
-        let ErrorBody { code, message } = parsed.unwrap_or_default();
-        if status == StatusCode::FORBIDDEN && code != CLOCK_SKEW {
-            // The library has a variant for it.
-            return Ok(HttpResponse::from_parts(head, body.into()));
-        }
-        let reason = match code.as_str() {
-            "" => shorten(&body),
-            _ => shorten(format!("{code}: {message}").as_bytes()),
-        };
-        let refusal = Refusal {
-            status,
-            code,
-            reason,
-        };
-        Err(HttpError::new(HttpErrorKind::Unknown, refusal))
-    }
+fn transport(tls: ClientConfig) -> Result<Transport, DeliveryError> {
+    let client = build(client_builder(tls).timeout(TIMEOUT))?;
+    Ok(Transport::new(client, Refusals::Untyped))
 }

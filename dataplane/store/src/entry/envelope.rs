@@ -87,6 +87,11 @@ impl Envelope {
             .saturating_add(u64::from(self.record_count))
     }
 
+    /// The checksum of the header in the log of `shard`. It covers that of the payload.
+    pub fn checksum(&self, shard: ShardUid) -> u32 {
+        u32_at(&self.encode(shard), 4)
+    }
+
     /// Encodes the header for the log of `shard`.
     pub(super) fn encode(&self, shard: ShardUid) -> [u8; HEADER_LEN] {
         let mut bytes = [0; HEADER_LEN];

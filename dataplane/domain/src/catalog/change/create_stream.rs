@@ -214,7 +214,12 @@ impl StreamBecameActive {
         }
         let mut stream = Stream::clone(before);
         stream.status = StreamStatus::Active;
-        for shard in stream.shards.clone().values() {
+        // A restored stream has closed shards, and their children are open already.
+        let shards = stream.shards.clone();
+        for shard in shards
+            .values()
+            .filter(|it| it.status == ShardStatus::Creating)
+        {
             let open = Shard {
                 status: ShardStatus::Open,
                 opened_at: Some(now),

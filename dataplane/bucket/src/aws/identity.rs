@@ -7,25 +7,64 @@
 use std::fmt;
 use std::time::Duration;
 
-use anabranch_client::Credentials;
+use anabranch_domain::with_causes;
 use jiff::Timestamp;
-use reqwest::{Client, RequestBuilder};
+use reqwest::header::HeaderValue;
+use reqwest::{Client, ClientBuilder, RequestBuilder};
 use serde::Deserialize;
 
-use super::aws::{aws_endpoint, is_aws_region};
-use super::http::{build, client_builder, exchange};
-use super::tls::{TlsMaterial, Verification};
-use super::wrong;
-use crate::targets::DeliveryError;
+use super::{aws_endpoint, is_aws_region, shorten};
 
+/// The rest of a response is not read.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const STS_TIMEOUT: Duration = Duration::from_secs(15);
 /// For services on the node.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The instance metadata service goes on returning expired keys while it cannot renew them, and AWS accepts them.
 const LIFETIME_MIN: Duration = Duration::from_secs(2);
 
+/// An access key with its secret. Its `Debug` output has neither.
+#[derive(Clone, PartialEq, Eq)]
+pub struct AwsKeys {
+    pub access_key_id: String,
+    pub secret_access_key: String,
+    pub session_token: Option<String>,
+}
+
+impl AwsKeys {
+    /// The signer of `object_store` panics on a value that no header can hold.
+    pub fn checked(self) -> Result<Self, IdentityError> {
+        let fits = |text: &str| HeaderValue::from_str(text).is_ok();
+        if fits(&self.access_key_id) && self.session_token.as_deref().is_none_or(fits) {
+            return Ok(self);
+        }
+        Err(wrong(
+            "the AWS credentials have a control character: remove it".to_owned(),
+        ))
+    }
+}
+
+impl fmt::Debug for AwsKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AwsKeys").finish_non_exhaustive()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum IdentityError {
+    /// The process has no role. The text says why the instance gave none.
+    #[error("no AWS credentials")]
+    Missing(Option<String>),
+    /// The text says what to change.
+    #[error("{0}")]
+    Configuration(String),
+    /// A retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
 #[derive(PartialEq, Eq)]
-pub(super) enum IdentitySource {
+pub enum IdentitySource {
     /// IAM roles for service accounts.
     WebIdentity {
         token_file: String,
@@ -69,7 +108,7 @@ struct StsResult {
 }
 
 impl IdentitySource {
-    pub(super) fn discover(environment: impl Fn(&str) -> Option<String>) -> Self {
+    pub fn discover(environment: impl Fn(&str) -> Option<String>) -> Self {
         let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
         if let (Some(token_file), Some(role)) = (
             variable("AWS_WEB_IDENTITY_TOKEN_FILE"),
@@ -103,20 +142,16 @@ impl IdentitySource {
     }
 
     /// Whether someone has given the process a role of its own.
-    pub(super) fn is_configured(&self) -> bool {
+    pub fn is_configured(&self) -> bool {
         matches!(self, Self::WebIdentity { .. } | Self::Container { .. })
     }
 
     /// New keys and their lifetime. `region` selects the endpoint of STS.
-    pub(super) async fn fetch(
+    pub async fn fetch(
         &self,
         region: &str,
-    ) -> Result<(Credentials, Duration), DeliveryError> {
-        let client = || {
-            TlsMaterial::default()
-                .config(Verification::ChainAndName)
-                .map(client_builder)
-        };
+        client: impl Fn() -> ClientBuilder,
+    ) -> Result<(AwsKeys, Duration), IdentityError> {
         let keys = match self {
             Self::WebIdentity {
                 token_file,
@@ -134,7 +169,7 @@ impl IdentitySource {
                     .clone()
                     .unwrap_or_else(|| aws_endpoint("sts", region));
                 let token = read_token(token_file).await?;
-                assume_role(build(client()?)?.post(url), role, session, &token).await?
+                assume_role(build(client())?.post(url), role, session, &token).await?
             }
             Self::Container {
                 url,
@@ -145,23 +180,23 @@ impl IdentitySource {
                     Some(path) => Some(read_token(path).await?),
                     None => token.clone(),
                 };
-                let mut request = build(client()?.no_proxy())?.get(url);
+                let mut request = build(client().no_proxy())?.get(url);
                 if let Some(token) = token {
                     request = request.header("authorization", token);
                 }
                 json_keys(&ask(request, LOCAL_TIMEOUT).await?)?
             }
             Self::Instance { endpoint } => {
-                let keys = instance_keys(&build(client()?.no_proxy())?, endpoint).await;
-                keys.map_err(|error| wrong(format!("{NO_CREDENTIALS} ({error})")))?
+                let keys = instance_keys(&build(client().no_proxy())?, endpoint).await;
+                keys.map_err(|error| IdentityError::Missing(Some(error.to_string())))?
             }
-            Self::Missing => return Err(wrong(NO_CREDENTIALS)),
+            Self::Missing => return Err(IdentityError::Missing(None)),
         };
         let expiration = keys.expiration.and_then(|it| it.parse::<Timestamp>().ok());
         let lifetime = expiration.map_or(Duration::from_mins(15), |end| {
             Duration::try_from(end.duration_since(Timestamp::now())).unwrap_or_default()
         });
-        let credentials = Credentials {
+        let credentials = AwsKeys {
             access_key_id: keys.access_key_id,
             secret_access_key: keys.secret_access_key,
             session_token: keys.session_token,
@@ -169,9 +204,6 @@ impl IdentitySource {
         Ok((credentials, lifetime.max(LIFETIME_MIN)))
     }
 }
-
-pub(super) const NO_CREDENTIALS: &str =
-    "no AWS credentials: set credentials to the name of a Secret, or give the workers an IAM role";
 
 impl fmt::Debug for IdentitySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -185,7 +217,7 @@ impl fmt::Debug for IdentitySource {
 }
 
 /// The kubelet replaces the file, so it is read each time.
-async fn read_token(path: &str) -> Result<String, DeliveryError> {
+async fn read_token(path: &str) -> Result<String, IdentityError> {
     let token = tokio::fs::read_to_string(path).await;
     let token = token.map_err(|error| wrong(format!("cannot read the token {path}: {error}")))?;
     Ok(token.trim().to_owned())
@@ -196,7 +228,7 @@ async fn assume_role(
     role: &str,
     session: &str,
     token: &str,
-) -> Result<TemporaryKeys, DeliveryError> {
+) -> Result<TemporaryKeys, IdentityError> {
     let form = form_urlencoded::Serializer::new(String::new())
         .append_pair("Action", "AssumeRoleWithWebIdentity")
         .append_pair("Version", "2011-06-15")
@@ -211,7 +243,7 @@ async fn assume_role(
 }
 
 /// Uses version 2 of the instance metadata service.
-async fn instance_keys(client: &Client, endpoint: &str) -> Result<TemporaryKeys, DeliveryError> {
+async fn instance_keys(client: &Client, endpoint: &str) -> Result<TemporaryKeys, IdentityError> {
     let request = client.put(format!("{endpoint}/latest/api/token"));
     let request = request.header("x-aws-ec2-metadata-token-ttl-seconds", "60");
     let token = ask(request, LOCAL_TIMEOUT).await?;
@@ -226,24 +258,47 @@ async fn instance_keys(client: &Client, endpoint: &str) -> Result<TemporaryKeys,
     json_keys(&get(role.trim()).await?)
 }
 
-async fn ask(request: RequestBuilder, timeout: Duration) -> Result<String, DeliveryError> {
-    let about = |reason: &dyn fmt::Display| format!("cannot get AWS credentials: {reason}");
-    let response = exchange(request, timeout).await;
-    let response = response.map_err(|error| DeliveryError::Target(about(&error)))?;
-    match response.status.as_u16() {
-        200 => String::from_utf8(response.body).map_err(|_| no_keys()),
-        400..=404 => Err(wrong(about(&response.summary()))),
-        _ => Err(DeliveryError::Target(about(&response.summary()))),
+fn build(builder: ClientBuilder) -> Result<Client, IdentityError> {
+    builder.build().map_err(|error| wrong(with_causes(&error)))
+}
+
+fn wrong(message: String) -> IdentityError {
+    IdentityError::Configuration(message)
+}
+
+async fn ask(request: RequestBuilder, timeout: Duration) -> Result<String, IdentityError> {
+    let about = |reason: &str| format!("cannot get AWS credentials: {reason}");
+    let exchange = async {
+        let (mut response, mut body) = (request.timeout(timeout).send().await?, Vec::new());
+        while body.len() < RESPONSE_BYTES_MAX
+            && let Some(part) = response.chunk().await?
+        {
+            body.extend_from_slice(&part);
+        }
+        Ok((response.status(), body))
+    };
+    let (status, body) = exchange.await.map_err(|error: reqwest::Error| {
+        let origin = error
+            .url()
+            .map(|url| url.origin().ascii_serialization() + ": ");
+        let reason = origin.unwrap_or_default() + &with_causes(&error.without_url());
+        IdentityError::Unavailable(about(&reason))
+    })?;
+    let summary = || about(&format!("{status}: {}", shorten(&body)));
+    match status.as_u16() {
+        200 => String::from_utf8(body).map_err(|_| no_keys()),
+        400..=404 => Err(wrong(summary())),
+        _ => Err(IdentityError::Unavailable(summary())),
     }
 }
 
-fn json_keys(body: &str) -> Result<TemporaryKeys, DeliveryError> {
+fn json_keys(body: &str) -> Result<TemporaryKeys, IdentityError> {
     serde_json::from_str(body).map_err(|_| no_keys())
 }
 
 /// Without the response, which may hold a part of the keys.
-fn no_keys() -> DeliveryError {
-    DeliveryError::Target("cannot get AWS credentials: the response has none".to_owned())
+fn no_keys() -> IdentityError {
+    IdentityError::Unavailable("cannot get AWS credentials: the response has none".to_owned())
 }
 
 #[cfg(test)]

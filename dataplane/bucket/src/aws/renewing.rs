@@ -7,12 +7,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::targets::DeliveryError;
-
 /// A token that claims to last longer is replaced earlier.
 const LIFETIME_MAX: Duration = Duration::from_hours(12);
 
-pub(super) struct Renewing<T> {
+pub struct Renewing<T> {
     current: Mutex<Option<Current<T>>>,
     /// Held by the one caller that fetches.
     fetching: tokio::sync::Mutex<()>,
@@ -24,20 +22,22 @@ struct Current<T> {
     expires_at: Instant,
 }
 
-impl<T: Clone> Renewing<T> {
-    pub(super) fn new() -> Self {
+impl<T> Default for Renewing<T> {
+    fn default() -> Self {
         Self {
             current: Mutex::new(None),
             fetching: tokio::sync::Mutex::new(()),
         }
     }
+}
 
+impl<T: Clone> Renewing<T> {
     /// The current token. After half of its lifetime, one caller awaits `fetch`, which returns a new token and its lifetime.
     /// Meanwhile, and while that fails, the old token serves until it expires.
-    pub(super) async fn get(
+    pub async fn get<E: fmt::Display>(
         &self,
-        fetch: impl Future<Output = Result<(T, Duration), DeliveryError>>,
-    ) -> Result<T, DeliveryError> {
+        fetch: impl Future<Output = Result<(T, Duration), E>>,
+    ) -> Result<T, E> {
         let _fetching = match (self.fetching.try_lock(), self.before(|it| it.expires_at)) {
             (Ok(guard), _) => guard,
             (Err(_), Some(token)) => return Ok(token),
@@ -72,7 +72,7 @@ impl<T: Clone> Renewing<T> {
     }
 
     /// Makes the next call fetch a token.
-    pub(super) fn renew_soon(&self) {
+    pub fn renew_soon(&self) {
         if let Some(current) = self.lock().as_mut() {
             current.renew_at = Instant::now();
         }
@@ -106,9 +106,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_token_is_renewed_at_half_of_its_lifetime_and_outlasts_an_outage() {
-        let tokens = Renewing::new();
-        let issue = |token: u8| ready(Ok((token, Duration::from_secs(100))));
-        let down = || ready(Err(DeliveryError::Target("down".to_owned())));
+        let tokens = Renewing::default();
+        let issue = |token: u8| ready(Ok::<_, &str>((token, Duration::from_secs(100))));
+        let down = || ready(Err("down"));
         let wait = |seconds| tokio::time::advance(Duration::from_secs(seconds));
         assert_eq!(tokens.get(issue(1)).await, Ok(1));
         wait(49).await;
@@ -123,11 +123,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_fetch_that_hangs_holds_up_only_callers_without_a_valid_token() {
-        let tokens = Renewing::new();
-        let issue = |token: u8| ready(Ok((token, Duration::from_secs(100))));
+        let tokens = Renewing::default();
+        let issue = |token: u8| ready(Ok::<_, &str>((token, Duration::from_secs(100))));
         assert_eq!(tokens.get(issue(1)).await, Ok(1));
         tokio::time::advance(Duration::from_secs(50)).await;
-        let mut hanging = Box::pin(tokens.get(pending()));
+        let mut hanging = Box::pin(tokens.get::<&str>(pending()));
         assert_eq!((&mut hanging).now_or_never(), None);
         assert_eq!(tokens.get(issue(2)).now_or_never(), Some(Ok(1)));
         tokio::time::advance(Duration::from_secs(50)).await;

@@ -1,0 +1,48 @@
+//! What a round needs of a single server or a cluster.
+
+use std::sync::Arc;
+
+use anabranch_domain::StreamUid;
+use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::catalog::Snapshot;
+use serde_json::Value;
+
+use crate::Secrets;
+
+/// What a backup contains besides the catalog and the records.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Resources {
+    /// Kubernetes objects as JSON. They are uploaded unencrypted.
+    pub manifests: Vec<Value>,
+    /// Uploaded only with a recovery key.
+    pub secrets: Secrets,
+    /// Of the keys for encryption at rest, as far as they are known.
+    pub key_fingerprints: Vec<String>,
+}
+
+#[async_trait::async_trait]
+pub trait Installation: Send + Sync {
+    /// Must have every shard that a client has seen.
+    fn snapshot(&self) -> Arc<Snapshot>;
+
+    async fn resources(&self) -> Result<Resources, String>;
+
+    /// Lets the leaders confirm the ends of the shards, and upload through them. A shard without an answer makes the point partial.
+    async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport;
+
+    /// Whether the records of a stream that has left the catalog were deleted. If not, its chunks stay for ever.
+    fn is_deleted(&self, stream: StreamUid) -> bool;
+
+    /// Tells whether the installation may upload chunks.
+    fn set_owner(&self, _is_owner: bool) {}
+
+    /// The greatest round of [`Self::before_point`] on this disk. A later point in the bucket shows that the disk is an old copy.
+    fn last_round(&self) -> Option<u64> {
+        None
+    }
+
+    /// Stores `round` durably.
+    async fn before_point(&self, _round: u64) -> Result<(), String> {
+        Ok(())
+    }
+}

@@ -1,0 +1,47 @@
+//! Writes restore points to a bucket, deletes what none of them needs, and reads them for a restore.
+//!
+//! ```text
+//! owners/CLAIM                      an installation that has written to the prefix
+//! points/CLAIM/ROUND-TIME           a restore point: a catalog, and the end of each shard
+//! catalogs/GENERATION/ROUND-RANDOM  streams, manifests and encrypted secrets
+//! tails/GENERATION/ROUND-POD-RANDOM entries of many shards that no chunk has yet
+//! deletions/GENERATION/ROUND-RANDOM shards that have expired or were deleted
+//! ```
+//!
+//! It knows neither Raft nor Kubernetes: a single server and the operator each implement [`Installation`].
+//!
+//! **Invariants:** a point is written after everything that it names. An error never deletes anything, and neither does the absence
+//! of a shard from the catalog.
+
+mod collector;
+mod error;
+#[cfg(test)]
+#[allow(dead_code, reason = "compressed bytes may change")]
+#[path = "../../store/tests/golden_file.rs"]
+mod golden_file;
+mod installation;
+mod metrics;
+#[cfg(test)]
+mod model_test;
+mod objects;
+pub mod owners;
+pub mod restore;
+mod rounds;
+mod secrets;
+mod survey;
+mod tails;
+
+pub use anabranch_domain::backup::Claim;
+pub use error::BackupError;
+pub use installation::{Installation, Resources};
+pub use metrics::BackupMetrics;
+pub use objects::{list_points, list_points_after, read_point};
+pub use rounds::{Backup, BackupOptions};
+pub use secrets::{InvalidRecoveryKey, RecoveryKey, Secrets};
+pub use survey::{Gap, Survey};
+pub use tails::TailWriter;
+
+/// Requests to the bucket at a time, for listings and small objects.
+const CONCURRENT_REQUESTS: usize = 32;
+/// The same for chunks and tails, which have up to 32 MiB.
+const CONCURRENT_TRANSFERS: usize = 4;

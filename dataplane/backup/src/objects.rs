@@ -1,0 +1,158 @@
+//! The names and the format of owners, points, catalogs and deletions.
+//!
+//! ```text
+//! "ANBK" ‖ version u8 = 1 ‖ crc32c u32 (big-endian, of the object's name and the rest) ‖ JSON, compressed with zstd
+//! ```
+
+use std::io::Read as _;
+
+use anabranch_bucket::Bucket;
+use anabranch_domain::ShardUid;
+use anabranch_domain::backup::{Point, PointName, StoredCatalog};
+use anabranch_domain::catalog::Snapshot;
+use anabranch_process::{Entropy as _, SystemEntropy};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::BackupError;
+
+pub(crate) const OWNERS: &str = "owners/";
+pub(crate) const POINTS: &str = "points/";
+pub(crate) const CATALOGS: &str = "catalogs/";
+pub(crate) const TAILS: &str = "tails/";
+pub(crate) const DELETIONS: &str = "deletions/";
+
+const MAGIC: &[u8] = b"ANBK";
+const VERSION: u8 = 1;
+const ZSTD_LEVEL: i32 = 3;
+/// Enough for a million shards.
+const JSON_BYTES_MAX: u64 = 1 << 30;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CatalogObject {
+    pub catalog: StoredCatalog,
+    pub manifests: Vec<Value>,
+    pub key_fingerprints: Vec<String>,
+    /// Encrypted with the recovery key.
+    pub secrets: Option<String>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Deletions {
+    pub shards: Vec<ShardUid>,
+}
+
+/// A new name in `folder`.
+pub(crate) fn round_name(folder: &str, generation: u32, round: u64, writer: &str) -> String {
+    let random = SystemEntropy::new().random_u128() >> 64;
+    let hyphen = if writer.is_empty() { "" } else { "-" };
+    format!("{folder}{generation:010}/{round:012}-{writer}{hyphen}{random:016x}")
+}
+
+/// The generation and the round in a name of [`round_name`].
+pub(crate) fn round_of(name: &str) -> Option<(u32, u64)> {
+    let (generation, rest) = name.split_once('/')?.1.split_once('/')?;
+    let round = rest.split_once('-')?.0;
+    let has_widths = generation.len() == 10 && round.len() == 12;
+    has_widths.then_some((generation.parse().ok()?, round.parse().ok()?))
+}
+
+pub(crate) fn point_name(name: PointName) -> String {
+    format!("{POINTS}{name}")
+}
+
+fn checksum(name: &str, body: &[u8]) -> [u8; 4] {
+    crc32c::crc32c_append(crc32c::crc32c(name.as_bytes()), body).to_be_bytes()
+}
+
+pub(crate) fn encode(name: &str, value: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(value).expect("only text keys");
+    let body = zstd::bulk::compress(&json, ZSTD_LEVEL).expect("compresses to memory");
+    let parts = [MAGIC, &[VERSION], &checksum(name, &body), &body];
+    parts.concat().into()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, BackupError> {
+    let header = bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first);
+    let (&version, rest) = header.ok_or_else(|| damaged(name, &"it has no header"))?;
+    if version != VERSION {
+        let (name, found) = (name.to_owned(), version);
+        return Err(BackupError::UnknownVersion { name, found });
+    }
+    let checked = rest.split_first_chunk();
+    let checked = checked.filter(|(stored, body)| **stored == checksum(name, body));
+    let (_, body) = checked.ok_or_else(|| damaged(name, &"its checksum is wrong"))?;
+    let mut json = Vec::new();
+    zstd::Decoder::with_buffer(body)
+        .and_then(|decoder| decoder.take(JSON_BYTES_MAX).read_to_end(&mut json))
+        .map_err(|error| damaged(name, &error))?;
+    serde_json::from_slice(&json).map_err(|error| damaged(name, &error))
+}
+
+fn damaged(name: &str, reason: &dyn std::fmt::Display) -> BackupError {
+    let (name, reason) = (name.to_owned(), reason.to_string());
+    BackupError::Damaged { name, reason }
+}
+
+pub(crate) async fn write(
+    bucket: &Bucket,
+    name: &str,
+    value: impl Serialize + Send + 'static,
+) -> Result<(), BackupError> {
+    // A large catalog takes a tenth of a second, which no put may wait for.
+    let owned = name.to_owned();
+    let bytes = off_thread(move || encode(&owned, &value)).await;
+    Ok(bucket.put(name, bytes).await?)
+}
+
+/// Runs `work`, which needs CPU time, on a thread that may block.
+pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(failure) if failure.is_panic() => std::panic::resume_unwind(failure.into_panic()),
+        // The runtime shuts down, and drops this future.
+        Err(_) => std::future::pending().await,
+    }
+}
+
+pub(crate) async fn read<T: DeserializeOwned>(
+    bucket: &Bucket,
+    name: &str,
+) -> Result<T, BackupError> {
+    decode(name, &bucket.get(name).await?)
+}
+
+/// The points of all generations, the oldest first.
+pub async fn list_points(bucket: &Bucket) -> Result<Vec<PointName>, BackupError> {
+    list_points_after(bucket, None).await
+}
+
+pub async fn list_points_after(
+    bucket: &Bucket,
+    after: Option<PointName>,
+) -> Result<Vec<PointName>, BackupError> {
+    let after = after.map(point_name);
+    let listed = bucket.list(POINTS, after.as_deref(), usize::MAX).await?;
+    let names = listed.iter().filter_map(|it| it.name.strip_prefix(POINTS));
+    let mut points: Vec<_> = names.filter_map(PointName::parse).collect();
+    points.sort();
+    Ok(points)
+}
+
+pub async fn read_point(bucket: &Bucket, name: PointName) -> Result<Point, BackupError> {
+    read(bucket, &point_name(name)).await
+}
+
+impl CatalogObject {
+    pub(crate) fn snapshot(&self, name: &str) -> Result<Snapshot, BackupError> {
+        let snapshot = self.catalog.clone().into_snapshot();
+        snapshot.map_err(|error| damaged(name, &error))
+    }
+}
+
+#[cfg(test)]
+#[path = "objects_test.rs"]
+mod tests;

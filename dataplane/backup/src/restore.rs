@@ -1,0 +1,205 @@
+//! The steps of a restore that use the bucket. Each can be repeated.
+//!
+//! A restore finds a point, turns its tails into chunks, and only then takes the prefix over. So one that fails leaves the owner
+//! running. The chunks are harmless to it: they have committed entries.
+
+use std::collections::BTreeMap;
+
+use anabranch_bucket::{Bucket, build_chunk, decode_object};
+use anabranch_domain::backup::Point;
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::{ShardUid, Timestamp};
+use anabranch_store::entry::{Entry, HEADER_LEN};
+use futures_util::future::try_join_all;
+use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
+use serde_json::Value;
+
+use crate::objects::{self, CatalogObject, off_thread};
+use crate::survey::{Depth, list_chunks};
+use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, RecoveryKey, Secrets, Survey};
+
+/// A new chunk takes no more entries at this size.
+const CHUNK_BYTES: usize = 8 << 20;
+/// At this size of all unfinished chunks, they are uploaded.
+const PENDING_BYTES_MAX: usize = 128 << 20;
+
+/// Gets the bytes of each object that was downloaded.
+pub type Progress<'a> = &'a (dyn Fn(u64) + Sync);
+
+/// A point with its catalog.
+#[derive(Debug)]
+pub struct Found {
+    pub point: Point,
+    pub snapshot: Snapshot,
+    pub manifests: Vec<Value>,
+    pub key_fingerprints: Vec<String>,
+    /// Whether the backup has secrets, with or without a key for them.
+    pub has_secrets: bool,
+    pub secrets: Option<Secrets>,
+}
+
+/// The newest point, or the last one up to `to`. A later generation wins: its predecessor may have continued for a while.
+pub async fn find(
+    bucket: &Bucket,
+    to: Option<Timestamp>,
+    recovery_key: Option<&RecoveryKey>,
+) -> Result<Found, BackupError> {
+    let points = objects::list_points(bucket).await?;
+    if points.is_empty() {
+        let url = bucket.url().to_string();
+        return Err(BackupError::NoPoint { url });
+    }
+    let to = to.unwrap_or(Timestamp::MAX);
+    let name = points.into_iter().rfind(|point| point.time <= to);
+    let point = objects::read_point(bucket, name.ok_or(BackupError::NoPointSoEarly)?).await?;
+    open(bucket, point, recovery_key).await
+}
+
+/// Reads the catalog of `point`.
+pub async fn open(
+    bucket: &Bucket,
+    point: Point,
+    recovery_key: Option<&RecoveryKey>,
+) -> Result<Found, BackupError> {
+    let object: CatalogObject = objects::read(bucket, &point.catalog).await?;
+    let secrets = recovery_key.zip(object.secrets.as_ref());
+    let secrets = secrets.map(|(key, text)| key.decrypt(text)).transpose()?;
+    Ok(Found {
+        snapshot: object.snapshot(&point.catalog)?,
+        point,
+        manifests: object.manifests,
+        key_fingerprints: object.key_fingerprints,
+        has_secrets: object.secrets.is_some(),
+        secrets,
+    })
+}
+
+/// Uploads the entries of `point` that only tails have as chunks. Returns why tails were unusable: their entries are missing then.
+pub async fn tails_to_chunks(
+    bucket: &Bucket,
+    point: &Point,
+    survey: &Survey,
+    progress: Progress<'_>,
+) -> Result<Vec<String>, BackupError> {
+    let (mut covered, mut damage) = (survey.chunked.clone(), Vec::new());
+    let mut chunks = NewChunks::default();
+    let downloads: Vec<_> = (survey.tails.iter())
+        .map(|tail| async move { (tail.bytes, download(bucket, &tail.name).await) })
+        .collect();
+    let mut downloads = stream::iter(downloads).buffered(CONCURRENT_TRANSFERS);
+    while let Some((bytes, entries)) = downloads.next().await {
+        progress(bytes);
+        let entries = match entries {
+            Err(error) if error.is_loss() => {
+                damage.push(error.to_string());
+                continue;
+            }
+            entries => entries?,
+        };
+        for entry in entries {
+            let (shard, index) = (entry.key().shard, entry.key().index);
+            let (Some(covered), Some(end)) = (covered.get_mut(&shard), point.shards.get(&shard))
+            else {
+                continue;
+            };
+            let is_wanted = (end.start_index..end.end_index).contains(&index);
+            if is_wanted && covered.first_gap(index..index + 1).is_some() {
+                covered.add(index..index + 1);
+                chunks.push(entry);
+            }
+        }
+        if chunks.bytes >= PENDING_BYTES_MAX {
+            std::mem::take(&mut chunks).upload(bucket).await?;
+        }
+    }
+    chunks.upload(bucket).await?;
+    Ok(damage)
+}
+
+async fn download(bucket: &Bucket, name: &str) -> Result<Vec<Entry>, BackupError> {
+    let (bytes, name) = (bucket.get(name).await?, name.to_owned());
+    Ok(off_thread(move || decode_object(&name, &bytes)).await?)
+}
+
+/// Runs of consecutive entries, each with its size.
+#[derive(Default)]
+struct NewChunks {
+    runs: BTreeMap<ShardUid, Vec<(Vec<Entry>, usize)>>,
+    bytes: usize,
+}
+
+impl NewChunks {
+    fn push(&mut self, entry: Entry) {
+        let (key, bytes) = (entry.key(), HEADER_LEN + entry.payload().len());
+        self.bytes += bytes;
+        let runs = self.runs.entry(key.shard).or_default();
+        match runs.last_mut() {
+            Some((run, size))
+                if *size + bytes <= CHUNK_BYTES
+                    && run.last().is_some_and(|it| it.key().index + 1 == key.index) =>
+            {
+                *size += bytes;
+                run.push(entry);
+            }
+            _ => runs.push((vec![entry], bytes)),
+        }
+    }
+
+    async fn upload(self, bucket: &Bucket) -> Result<(), BackupError> {
+        let uploads: Vec<_> = (self.runs.into_values().flatten())
+            .map(|(run, _)| async move {
+                let (name, bytes) = off_thread(move || build_chunk(&run, None)).await;
+                bucket.put(&name.to_string(), bytes).await
+            })
+            .collect();
+        let uploads = stream::iter(uploads).buffer_unordered(CONCURRENT_REQUESTS);
+        Ok(uploads.try_collect::<()>().await?)
+    }
+}
+
+/// The entries of `shard` in `span`, in order, from its chunks. A gap is an error.
+pub fn chunk_entries<'a>(
+    bucket: &'a Bucket,
+    shard: ShardUid,
+    span: &ShardEnd,
+) -> impl Stream<Item = Result<Vec<Entry>, BackupError>> + use<'a> {
+    let end = span.end_index;
+    stream::try_unfold(span.start_index, move |next| async move {
+        if next >= end {
+            return Ok(None);
+        }
+        let chunks = bucket.chunks(shard, next, CONCURRENT_REQUESTS).await?;
+        let Some(chunk) = chunks.iter().find(|chunk| chunk.first_index <= next) else {
+            let text = format!("no object has the log entry {next} of shards/{shard}");
+            return Err(BackupError::Incomplete(text));
+        };
+        let mut entries = bucket.get_chunk(chunk).await?;
+        entries.retain(|entry| (next..end).contains(&entry.key().index));
+        Ok(Some((entries, chunk.end_index)))
+    })
+}
+
+/// Downloads all objects that have entries of `found`, and checks them. Returns their number.
+pub async fn verify(
+    bucket: &Bucket,
+    found: &Found,
+    progress: Progress<'_>,
+) -> Result<usize, BackupError> {
+    let survey = Survey::with_depth(bucket, &found.point, Depth::All).await?;
+    survey.check(&found.snapshot)?;
+    let mut count = survey.tails.len();
+    for tails in survey.tails.chunks(CONCURRENT_TRANSFERS) {
+        try_join_all(tails.iter().map(|tail| download(bucket, &tail.name))).await?;
+        progress(tails.iter().map(|tail| tail.bytes).sum());
+    }
+    for (shard, end) in &found.point.shards {
+        let chunks = list_chunks(bucket, *shard, end.start_index..end.end_index).await?;
+        for chunks in chunks.chunks(CONCURRENT_TRANSFERS) {
+            try_join_all(chunks.iter().map(|chunk| bucket.get_chunk(chunk))).await?;
+            progress(chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum());
+        }
+        count += chunks.len();
+    }
+    Ok(count)
+}

@@ -1,0 +1,332 @@
+//! Writes a restore point in each round. [`anabranch_domain::backup::RoundSpans`] has the order and its reasons.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_bucket::Bucket;
+use anabranch_domain::backup::{
+    BackupStatus, Point, PointName, RoundSpans, StoredCatalog, TailRequest, deleted_shards,
+};
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::{Timestamp, with_causes};
+use anabranch_process::Clock;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::collector::Collector;
+use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
+use crate::owners::{self, Owner, Standing};
+use crate::{BackupError, Claim, Installation, RecoveryKey, Resources};
+
+/// Collections in one restore window.
+const COLLECTIONS_PER_WINDOW: u32 = 24;
+const COLLECTION_PAUSE_MIN: Duration = Duration::from_millis(500);
+const COLLECTION_PAUSE_MAX: Duration = Duration::from_hours(1);
+/// Expired chunks are looked for less often, because that takes a listing for each shard.
+const EXPIRY_PAUSE_MAX: Duration = Duration::from_hours(24);
+
+#[derive(Clone, Debug)]
+pub struct BackupOptions {
+    /// Between two rounds. Not zero.
+    pub interval: Duration,
+    /// How long points are kept.
+    pub window: Duration,
+    pub recovery_key: Option<RecoveryKey>,
+    /// Says where the installation runs.
+    pub name: String,
+}
+
+/// The backup of one installation. Only one process runs it at a time.
+pub struct Backup {
+    bucket: Bucket,
+    claim: Claim,
+    installation: Arc<dyn Installation>,
+    options: BackupOptions,
+    /// Guarded: it decides which points are old.
+    clock: Arc<dyn Clock>,
+    status: watch::Sender<BackupStatus>,
+    /// `None` until the claim is verified. Held during a round.
+    progress: Mutex<Option<Progress>>,
+}
+
+/// What a round knows of the earlier ones.
+#[derive(Default)]
+struct Progress {
+    /// Failed rounds count too, because their point may have arrived.
+    round: u64,
+    point: Option<Point>,
+    /// The catalog of `point`.
+    catalog: Option<Arc<Snapshot>>,
+    /// The name and the content of the newest catalog object of this process.
+    uploaded: Option<(String, Arc<Snapshot>, Resources)>,
+}
+
+impl Backup {
+    pub fn new(
+        bucket: Bucket,
+        claim: Claim,
+        installation: Arc<dyn Installation>,
+        options: BackupOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        Self {
+            bucket,
+            claim,
+            installation,
+            options,
+            clock,
+            status: watch::Sender::default(),
+            progress: Mutex::default(),
+        }
+    }
+
+    /// Changes after each round.
+    pub fn status(&self) -> watch::Receiver<BackupStatus> {
+        self.status.subscribe()
+    }
+
+    /// Writes points and deletes garbage, until `stop` is cancelled. Fails if the installation must stop accepting records.
+    pub async fn run(&self, stop: CancellationToken) -> Result<(), BackupError> {
+        let rounds = async {
+            let mut ticks = interval(self.options.interval);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                ticks.tick().await;
+                if let Some(error) = self.now().await.err().filter(BackupError::is_final) {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            () = stop.cancelled() => Ok(()),
+            error = rounds => Err(error),
+            () = self.collect_periodically() => Ok(()),
+        }
+    }
+
+    /// Verifies the claim, or makes it if the prefix has none. Each round does that too.
+    pub async fn check_claim(&self) -> Result<(), BackupError> {
+        let mut progress = self.progress.lock().await;
+        self.resume(&mut progress).await.map(drop)
+    }
+
+    /// Runs a round. If the point is partial, the error says why.
+    pub async fn now(&self) -> Result<(), BackupError> {
+        let mut progress = self.progress.lock().await;
+        let result = match self.resume(&mut progress).await {
+            Ok(progress) => self.round(progress).await,
+            Err(error) => Err(error),
+        };
+        let error = result.as_ref().err();
+        self.status.send_modify(|status| {
+            let text = error.map(|error| with_causes(error));
+            match (&status.last_error, &text) {
+                (None, Some(error)) => warn!(error, "backup failed, retrying"),
+                (Some(_), None) => info!("backup is current again"),
+                _ => {}
+            }
+            status.last_error = text;
+            status.is_superseded |= error.is_some_and(BackupError::is_final);
+            if let Some(point) = progress.as_ref().and_then(|it| it.point.as_ref()) {
+                status.newest_point = Some(point.name.time);
+                status.newest_complete_point = point.complete_at;
+            }
+        });
+        result
+    }
+
+    async fn resume<'a>(
+        &self,
+        progress: &'a mut Option<Progress>,
+    ) -> Result<&'a mut Progress, BackupError> {
+        let (bucket, claim) = (&self.bucket, self.claim);
+        let standing = owners::standing(bucket, &claim).await?;
+        let is_new = matches!(standing, Standing::Unclaimed)
+            || (matches!(standing, Standing::Contested(_)) && claim.generation == 1);
+        if is_new && progress.is_none() {
+            let (name, claimed_at) = (self.options.name.clone(), self.clock.now());
+            owners::claim(bucket, claim, Owner { name, claimed_at }).await?;
+        } else if let Err(error) = owners::require(bucket, claim, standing) {
+            self.set_owner(false);
+            return Err(error);
+        }
+        let progress = match progress {
+            Some(progress) => progress,
+            None => progress.insert(self.read_progress().await?),
+        };
+        self.set_owner(true);
+        Ok(progress)
+    }
+
+    fn set_owner(&self, is_owner: bool) {
+        self.installation.set_owner(is_owner);
+        // The end of the round notifies.
+        self.status.send_if_modified(|status| {
+            status.generation = is_owner.then_some(self.claim.generation);
+            false
+        });
+    }
+
+    async fn read_progress(&self) -> Result<Progress, BackupError> {
+        let last_round = self.installation.last_round();
+        let mut progress = Progress {
+            round: last_round.unwrap_or(0),
+            ..Progress::default()
+        };
+        let points = objects::list_points(&self.bucket).await?;
+        let Some(newest) = points.into_iter().rfind(|it| it.claim == self.claim) else {
+            return Ok(progress);
+        };
+        if last_round.is_some_and(|round| round < newest.round) {
+            let url = self.bucket.url().to_string();
+            return Err(BackupError::Outdated { url });
+        }
+        progress.round = progress.round.max(newest.round);
+        let reading = async {
+            let point = objects::read_point(&self.bucket, newest).await?;
+            let object: CatalogObject = objects::read(&self.bucket, &point.catalog).await?;
+            let catalog = Arc::new(object.snapshot(&point.catalog)?);
+            Ok::<_, BackupError>((point, catalog))
+        };
+        match reading.await {
+            Ok((point, catalog)) => {
+                (progress.point, progress.catalog) = (Some(point), Some(catalog));
+            }
+            // The next round uploads everything that no chunk has.
+            Err(error) if error.is_loss() => warn!(%error, "the newest restore point is unusable"),
+            Err(error) => return Err(error),
+        }
+        Ok(progress)
+    }
+
+    async fn round(&self, progress: &mut Progress) -> Result<(), BackupError> {
+        progress.round += 1;
+        let (claim, round, time) = (self.claim, progress.round, self.clock.now());
+        let previous = progress.point.as_ref();
+        let last_complete = previous.and_then(|point| point.complete_at);
+        let mut spans = RoundSpans::after(previous.map(|it| it.shards.clone()).unwrap_or_default());
+
+        let earlier = self.installation.snapshot();
+        self.upload(&earlier, true, round, &mut spans).await;
+        let resources = self.installation.resources().await;
+        let resources = resources.map_err(BackupError::Installation)?;
+        let catalog = self.installation.snapshot();
+        self.upload(&catalog, false, round, &mut spans).await;
+
+        let catalog_name = self.upload_catalog(progress, &catalog, resources).await?;
+        if let Some(before) = &progress.catalog {
+            self.record_deletions(before, &catalog, round, time).await?;
+        }
+        let (shards, behind, reason) = spans.finish(&catalog);
+        let point = Point {
+            name: PointName { claim, round, time },
+            catalog: catalog_name,
+            shards,
+            complete_at: behind.is_empty().then_some(time).or(last_complete),
+            behind,
+        };
+        let stored = self.installation.before_point(round).await;
+        stored.map_err(BackupError::Installation)?;
+        let name = objects::point_name(point.name);
+        objects::write(&self.bucket, &name, point.clone()).await?;
+        (progress.point, progress.catalog) = (Some(point), Some(catalog));
+        reason.map_or(Ok(()), |reason| Err(BackupError::Incomplete(reason)))
+    }
+
+    /// Uploads the internal shards, or all others.
+    async fn upload(
+        &self,
+        catalog: &Snapshot,
+        is_internal: bool,
+        round: u64,
+        spans: &mut RoundSpans,
+    ) {
+        let streams = catalog.streams.values().map(|stream| &**stream);
+        let shards = spans.wanted(streams.filter(|it| it.name.is_internal() == is_internal));
+        if !shards.is_empty() {
+            let request = TailRequest {
+                generation: self.claim.generation,
+                round,
+                shards: shards.clone(),
+            };
+            let report = self.installation.upload_tails(catalog, request).await;
+            spans.note(&shards, report);
+        }
+    }
+
+    async fn upload_catalog(
+        &self,
+        progress: &mut Progress,
+        catalog: &Arc<Snapshot>,
+        resources: Resources,
+    ) -> Result<String, BackupError> {
+        if let Some((name, uploaded, same)) = &progress.uploaded
+            && uploaded.version == catalog.version
+            && *same == resources
+        {
+            return Ok(name.clone());
+        }
+        let key = self.options.recovery_key.as_ref();
+        let object = CatalogObject {
+            catalog: StoredCatalog::of(catalog),
+            manifests: resources.manifests.clone(),
+            key_fingerprints: resources.key_fingerprints.clone(),
+            secrets: key.map(|key| key.encrypt(&resources.secrets)),
+        };
+        let name = round_name(CATALOGS, self.claim.generation, progress.round, "");
+        objects::write(&self.bucket, &name, object).await?;
+        progress.uploaded = Some((name.clone(), Arc::clone(catalog), resources));
+        Ok(name)
+    }
+
+    async fn record_deletions(
+        &self,
+        before: &Snapshot,
+        after: &Snapshot,
+        round: u64,
+        now: Timestamp,
+    ) -> Result<(), BackupError> {
+        let shards = deleted_shards(before, after, now, |it| self.installation.is_deleted(it));
+        if shards.is_empty() {
+            return Ok(());
+        }
+        let name = round_name(DELETIONS, self.claim.generation, round, "");
+        objects::write(&self.bucket, &name, Deletions { shards }).await
+    }
+
+    pub(crate) fn collector(&self) -> Collector<'_> {
+        Collector {
+            bucket: &self.bucket,
+            claim: self.claim,
+            horizon: self.clock.horizon(self.options.window),
+        }
+    }
+
+    async fn collect_periodically(&self) {
+        let window = self.options.window;
+        let pause =
+            (window / COLLECTIONS_PER_WINDOW).clamp(COLLECTION_PAUSE_MIN, COLLECTION_PAUSE_MAX);
+        let (mut status, mut expiry_due) = (self.status(), Instant::now());
+        loop {
+            let is_healthy =
+                |it: &BackupStatus| it.generation.is_some() && it.newest_point.is_some();
+            // The sender is a field of `self`, so this never fails.
+            drop(status.wait_for(is_healthy).await);
+            let with_expiry = Instant::now() >= expiry_due;
+            match self.collector().collect(with_expiry).await {
+                Ok(()) if with_expiry => expiry_due = Instant::now() + window.min(EXPIRY_PAUSE_MAX),
+                Ok(()) => {}
+                Err(error) => {
+                    let error = with_causes(&error);
+                    warn!(
+                        error,
+                        "failed to delete old objects from the bucket, retrying later"
+                    );
+                }
+            }
+            sleep(pause).await;
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! HTTP for `object_store`, with deadlines and typed error responses.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
+use tokio::time::timeout;
+
+use super::shorten;
+
+/// How long the response to a request without a body may take.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// An upload may be this slow, in bytes a millisecond: 512 MiB in about nine minutes.
+const UPLOAD_RATE_MIN: usize = 1_000;
+/// The code for a signature whose time is more than 15 minutes off.
+const CLOCK_SKEW: &str = "RequestTimeTooSkewed";
+
+/// An error response. The library keeps the status and the body of those that it has no variant for in a private type.
+/// Source: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
+#[derive(Debug, thiserror::Error)]
+#[error("{status}: {reason}")]
+pub struct Refusal {
+    pub status: StatusCode,
+    pub code: String,
+    reason: String,
+}
+
+impl Refusal {
+    pub fn is_clock_skew(&self) -> bool {
+        self.code == CLOCK_SKEW
+    }
+
+    pub fn is_wrong_region(&self) -> bool {
+        self.status == 301 || self.code == "AuthorizationHeaderMalformed"
+    }
+
+    pub fn is_missing_bucket(&self) -> bool {
+        matches!(&*self.code, "NoSuchBucket" | "ContainerNotFound")
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ErrorBody {
+    code: String,
+    message: String,
+}
+
+/// Which responses become a [`Refusal`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusals {
+    /// Those that the library has no variant for.
+    Untyped,
+    /// Also those about credentials, missing objects and ranges.
+    All,
+}
+
+/// An HTTP client whose deadline grows with the body of the request.
+#[derive(Clone, Debug)]
+pub struct Transport {
+    client: reqwest::Client,
+    refusals: Refusals,
+}
+
+impl Transport {
+    pub fn new(client: reqwest::Client, refusals: Refusals) -> Self {
+        Self { client, refusals }
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let upload_ms = request.body().content_length() / UPLOAD_RATE_MIN;
+        let limit = RESPONSE_TIMEOUT + Duration::from_millis(upload_ms as u64);
+        let (is_put, takes_all) = (
+            request.method() == Method::PUT,
+            self.refusals == Refusals::All,
+        );
+        let response = timeout(limit, HttpService::call(&self.client, request)).await;
+        let response =
+            response.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))??;
+        let status = response.status();
+        let is_refusal = match status.as_u16() {
+            301 | 400 | 403 | 501 => true,
+            404 => is_put || takes_all,
+            401 | 416 => takes_all,
+            _ => false,
+        };
+        if !is_refusal {
+            return Ok(response);
+        }
+        let (head, body) = response.into_parts();
+        let body = body.bytes().await?;
+        let parsed = quick_xml::de::from_str::<ErrorBody>(&String::from_utf8_lossy(&body));
+        let ErrorBody { code, message } = parsed.unwrap_or_default();
+        if status == StatusCode::FORBIDDEN && code != CLOCK_SKEW && !takes_all {
+            // The library has a variant for it.
+            return Ok(HttpResponse::from_parts(head, body.into()));
+        }
+        let reason = match code.as_str() {
+            "" => shorten(&body),
+            _ => shorten(format!("{code}: {message}").as_bytes()),
+        };
+        let refusal = Refusal {
+            status,
+            code,
+            reason,
+        };
+        Err(HttpError::new(HttpErrorKind::Unknown, refusal))
+    }
+}

@@ -1,0 +1,36 @@
+//! What a [`Bucket`](crate::Bucket) needs from a store.
+
+use std::ops::Range;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use crate::BucketError;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    pub name: String,
+    pub bytes: u64,
+}
+
+/// Objects by name. Names are relative to the prefix of the URL, and `/` separates their folders.
+#[async_trait]
+pub trait Backend: Send + Sync + 'static {
+    /// Creates or replaces an object, atomically and durably.
+    async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError>;
+
+    /// May return less than `range` if the object is shorter.
+    async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError>;
+
+    /// The first `max` objects below `folder` whose names sort after `after`, in order. Fewer only if there are no more.
+    /// `folder` is empty or ends with `/`.
+    async fn list(
+        &self,
+        folder: &str,
+        after: Option<&str>,
+        max: usize,
+    ) -> Result<Vec<Listed>, BucketError>;
+
+    /// Succeeds if the object does not exist.
+    async fn delete(&self, name: &str) -> Result<(), BucketError>;
+}

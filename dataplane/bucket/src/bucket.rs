@@ -1,0 +1,251 @@
+//! The client of one bucket: deadlines, counters and checks around a [`Backend`].
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_domain::ShardUid;
+use anabranch_domain::tiering::ChunkName;
+use anabranch_store::entry::Entry;
+use bytes::Bytes;
+use prometheus::{IntCounterVec, Opts, Registry};
+use tokio::time::timeout;
+
+use crate::{Backend, Block, BlockEntries, BucketConfig, BucketError, Footer, Listed};
+
+/// For a request without a large body.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// A transfer may be this slow, in bytes a millisecond.
+const RATE_MIN: u64 = 250;
+/// The most that S3 returns at once.
+const PAGE_MAX: usize = 1_000;
+/// Enough for the footer of a chunk.
+const FOOTER_GUESS: u64 = 4_096;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    Put,
+    Get,
+    List,
+    Delete,
+}
+
+impl Operation {
+    const ALL: [Self; 4] = [Self::Put, Self::Get, Self::List, Self::Delete];
+
+    fn label(self) -> [&'static str; 1] {
+        [match self {
+            Self::Put => "put",
+            Self::Get => "get",
+            Self::List => "list",
+            Self::Delete => "delete",
+        }]
+    }
+}
+
+/// Clones share connections and counters.
+#[derive(Clone)]
+pub struct Bucket {
+    url: Arc<str>,
+    backend: Arc<dyn Backend>,
+    requests: IntCounterVec,
+    failures: IntCounterVec,
+    bytes: IntCounterVec,
+}
+
+impl Bucket {
+    /// Sends no request.
+    pub fn open(config: &BucketConfig) -> Result<Self, BucketError> {
+        Ok(Self::over(&config.location(), config.backend()?))
+    }
+
+    pub fn over(url: &str, backend: Arc<dyn Backend>) -> Self {
+        let counters = |name, help| {
+            let family = IntCounterVec::new(Opts::new(name, help), &["operation"]);
+            let family = family.expect("the names are valid");
+            for operation in Operation::ALL {
+                family.with_label_values(&operation.label());
+            }
+            family
+        };
+        Self {
+            url: url.into(),
+            backend,
+            requests: counters("anabranch_bucket_requests_total", "Requests to the bucket"),
+            failures: counters(
+                "anabranch_bucket_request_failures_total",
+                "Requests to the bucket that failed",
+            ),
+            bytes: counters(
+                "anabranch_bucket_bytes_total",
+                "Bytes of the objects that were sent to the bucket or received from it",
+            ),
+        }
+    }
+
+    /// The URL, and the endpoint if one is set. It has no secret.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    pub fn backend(&self) -> &Arc<dyn Backend> {
+        &self.backend
+    }
+
+    pub fn register(&self, registry: &Registry) -> prometheus::Result<()> {
+        let families = [&self.requests, &self.failures, &self.bytes];
+        let register = |it: &IntCounterVec| registry.register(Box::new(it.clone()));
+        families.into_iter().try_for_each(register)
+    }
+
+    pub fn requests(&self, operation: Operation) -> u64 {
+        self.requests.with_label_values(&operation.label()).get()
+    }
+
+    async fn call<T>(
+        &self,
+        operation: Operation,
+        bytes: u64,
+        request: impl Future<Output = Result<T, BucketError>>,
+    ) -> Result<T, BucketError> {
+        self.requests.with_label_values(&operation.label()).inc();
+        let limit = TIMEOUT + Duration::from_millis(bytes / RATE_MIN);
+        let late = |_| BucketError::Unreachable(format!("no response in {} s", limit.as_secs()));
+        let result = timeout(limit, request).await.map_err(late).flatten();
+        result.inspect_err(|_| self.failures.with_label_values(&operation.label()).inc())
+    }
+
+    fn count_bytes(&self, operation: Operation, bytes: u64) {
+        let counter = self.bytes.with_label_values(&operation.label());
+        counter.inc_by(bytes);
+    }
+
+    /// After an error the object may exist, but never in part.
+    pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        let len = bytes.len() as u64;
+        let request = self.backend.put(name, bytes);
+        self.call(Operation::Put, len, request).await?;
+        self.count_bytes(Operation::Put, len);
+        Ok(())
+    }
+
+    pub async fn get(&self, name: &str) -> Result<Bytes, BucketError> {
+        let (len, request) = (crate::OBJECT_BYTES_MAX as u64, self.backend.get(name, None));
+        let bytes = self.call(Operation::Get, len, request).await?;
+        self.count_bytes(Operation::Get, bytes.len() as u64);
+        Ok(bytes)
+    }
+
+    /// An object that ends before `range` does is damaged.
+    pub async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
+        let len = range.end.saturating_sub(range.start);
+        let request = self.backend.get(name, Some(range));
+        let bytes = self.call(Operation::Get, len, request).await?;
+        self.count_bytes(Operation::Get, bytes.len() as u64);
+        if bytes.len() as u64 != len {
+            return Err(BucketError::damaged(name, "it is too short"));
+        }
+        Ok(bytes)
+    }
+
+    /// Succeeds if the object does not exist.
+    pub async fn delete(&self, name: &str) -> Result<(), BucketError> {
+        let request = self.backend.delete(name);
+        self.call(Operation::Delete, 0, request).await
+    }
+
+    /// As [`Backend::list`].
+    pub async fn list(
+        &self,
+        folder: &str,
+        after: Option<&str>,
+        max: usize,
+    ) -> Result<Vec<Listed>, BucketError> {
+        let mut all: Vec<Listed> = Vec::new();
+        while all.len() < max {
+            let after = all.last().map(|it| it.name.as_str()).or(after);
+            let wanted = (max - all.len()).min(PAGE_MAX);
+            let request = self.backend.list(folder, after, wanted);
+            let page = self.call(Operation::List, 0, request).await?;
+            let names = after.into_iter().chain(page.iter().map(|it| &*it.name));
+            if !names.is_sorted_by(|one, next| one < next) {
+                return Err(BucketError::Configuration(
+                    "the bucket does not list its objects in order: use another kind of bucket"
+                        .to_owned(),
+                ));
+            }
+            let is_last = page.len() < wanted;
+            all.extend(page);
+            if is_last {
+                break;
+            }
+        }
+        Ok(all)
+    }
+
+    /// For folders whose size the caller bounds.
+    pub async fn list_all(&self, folder: &str) -> Result<Vec<Listed>, BucketError> {
+        self.list(folder, None, usize::MAX).await
+    }
+
+    /// The first `max` chunks of `shard` that end after `index`. Fewer only if there are no more. Other objects are ignored.
+    pub async fn chunks(
+        &self,
+        shard: ShardUid,
+        index: u64,
+        max: usize,
+    ) -> Result<Vec<ChunkName>, BucketError> {
+        let (folder, mut after) = (ChunkName::folder(shard), ChunkName::after(shard, index));
+        let mut chunks = Vec::new();
+        while chunks.len() < max {
+            let wanted = max - chunks.len();
+            let mut page = self.list(&folder, Some(&after), wanted).await?;
+            chunks.extend(
+                page.iter()
+                    .filter_map(|it| it.name.parse::<ChunkName>().ok()),
+            );
+            let is_full = page.len() == wanted;
+            match page.pop() {
+                Some(last) if is_full => after = last.name,
+                _ => break,
+            }
+        }
+        Ok(chunks)
+    }
+
+    /// The footer of a chunk or tail with the size `bytes`.
+    pub async fn footer(&self, name: &str, bytes: u64) -> Result<Footer, BucketError> {
+        let last = |len: u64| self.get_range(name, bytes.saturating_sub(len)..bytes);
+        let mut end = last(FOOTER_GUESS).await?;
+        let len = Footer::len_in(name, &end)?;
+        if len > end.len() {
+            end = last(len as u64).await?;
+        }
+        Footer::of_object(name, &end)
+    }
+
+    pub async fn chunk_footer(&self, chunk: &ChunkName) -> Result<Footer, BucketError> {
+        let footer = self.footer(&chunk.to_string(), chunk.bytes.into()).await?;
+        footer.check_is_of(chunk)?;
+        Ok(footer)
+    }
+
+    pub async fn get_block(&self, name: &str, block: &Block) -> Result<BlockEntries, BucketError> {
+        block.decode(name, &self.get_range(name, block.range()).await?)
+    }
+
+    /// All entries of a chunk, with all checksums verified.
+    pub async fn get_chunk(&self, chunk: &ChunkName) -> Result<Vec<Entry>, BucketError> {
+        let name = chunk.to_string();
+        let bytes = self.get(&name).await?;
+        Footer::of_object(&name, &bytes)?.check_is_of(chunk)?;
+        crate::decode_object(&name, &bytes)
+    }
+}
+
+impl fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Bucket").field(&self.url).finish()
+    }
+}

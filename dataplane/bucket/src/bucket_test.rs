@@ -1,0 +1,203 @@
+use std::time::Duration;
+
+use anabranch_domain::tiering::ChunkName;
+use anabranch_domain::{Record, ShardPhase, ShardUid, Timestamp};
+use anabranch_store::entry::{BatchBuilder, Entry, EntryPosition, Position};
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::*;
+use crate::golden_file::{golden, unchanged};
+
+fn entry(shard: u128, index: u64, data: Vec<u8>) -> Entry {
+    let (shard, mut batch) = (ShardUid::from_bits(shard), BatchBuilder::plain(0));
+    let record = Record {
+        partition_key: Some("key".into()),
+        explicit_hash_key: None,
+        data: data.into(),
+    };
+    batch.push(&record).expect("it fits");
+    let place = EntryPosition {
+        first_ordinal: index,
+        time: Timestamp::from_secs(1_000 + index),
+        phase: ShardPhase::Open,
+        epoch: 0,
+    };
+    let position = Position {
+        term: 1,
+        leader: 2,
+        index,
+    };
+    batch.finish(shard, place).place_as_entry(shard, position).0
+}
+
+fn noise(len: usize) -> Vec<u8> {
+    let mut random = fastrand::Rng::with_seed(len as u64);
+    (0..len).map(|_| random.u8(..)).collect()
+}
+
+#[test]
+fn a_chunk_has_its_golden_bytes() {
+    let entries = [entry(
+        7,
+        3,
+        (0..=255)
+            .chain((0..=255).rev())
+            .chain((0..=127).map(|it| it * 2))
+            .chain((0..=85).map(|it| it * 3))
+            .collect(),
+    )];
+    let (name, bytes) = build_chunk(&entries, Some(Timestamp::from_secs(1_002)));
+    let stored = unchanged("chunk", &bytes);
+    unchanged("chunk-name", name.to_string().as_bytes());
+    assert_eq!(decode_object("chunk", &stored).expect("read"), entries);
+}
+
+/// Another version of zstd may write other bytes.
+#[test]
+fn a_golden_tail_with_compressed_blocks_stays_readable() {
+    let entries = [(7, 3), (7, 4), (8, 0), (7, 9)].map(|it| entry(it.0, it.1, vec![b'a'; 900]));
+    let mut builder = ObjectBuilder::default();
+    for entry in &entries {
+        builder.push(entry);
+    }
+    let stored = golden("tail", &builder.finish());
+    assert!(stored.len() < 900);
+    assert_eq!(decode_object("tail", &stored).expect("read"), entries);
+    let blocks = Footer::of_object("tail", &stored).expect("read").blocks;
+    let indexes: Vec<_> = blocks
+        .iter()
+        .map(|it| it.first_index..it.end_index)
+        .collect();
+    assert_eq!(indexes, [3..5, 0..1, 9..10]);
+}
+
+#[test]
+fn every_changed_byte_and_every_cut_is_found_and_another_version_is_named() {
+    let (_, bytes) = build_chunk(&[entry(7, 0, noise(50)), entry(7, 1, vec![0; 50])], None);
+    for at in 0..bytes.len() {
+        let mut changed = bytes.to_vec();
+        changed[at] ^= 3;
+        let error = decode_object("x", &changed.into()).expect_err("damaged");
+        let is_version = matches!(error, BucketError::UnknownVersion { version: 2, .. });
+        assert_eq!(is_version, at == bytes.len() - 4, "{error}");
+        assert!(decode_object("x", &bytes.slice(..at)).is_err());
+        assert!(decode_object("x", &bytes.slice(at + 1..)).is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_chunk_is_read_by_blocks_and_not_under_another_name() {
+    let bucket = Bucket::over("memory", MemoryBackend::new());
+    let entries: Vec<_> = (0..5)
+        .map(|index| entry(7, index, noise(400_000)))
+        .collect();
+    let (chunk, bytes) = build_chunk(&entries, None);
+    let name = chunk.to_string();
+    bucket.put(&name, bytes.clone()).await.expect("put");
+    let stranger = format!("{}notes.txt", ChunkName::folder(chunk.shard));
+    bucket.put(&stranger, Bytes::new()).await.expect("put");
+    assert_eq!(bucket.chunks(chunk.shard, 4, 2).await, Ok(vec![chunk]));
+    assert_eq!(bucket.chunks(chunk.shard, 5, 2).await, Ok(vec![]));
+    let blocks = bucket.chunk_footer(&chunk).await.expect("read").blocks;
+    assert_eq!(blocks.len(), 3);
+    let block = bucket.get_block(&name, &blocks[1]).await.expect("read");
+    let copies: Result<Vec<_>, _> = block.copies_from(3).collect();
+    assert_eq!(copies.expect("read"), entries[3..4]);
+    let (other, _) = build_chunk(&entries[1..], None);
+    bucket.put(&other.to_string(), bytes).await.expect("put");
+    let error = bucket.get_chunk(&other).await.expect_err("another");
+    assert!(matches!(error, BucketError::Damaged { .. }), "{error}");
+}
+
+fn directory(path: &std::path::Path) -> Bucket {
+    Bucket::open(&BucketConfig::new(&format!("file://{}", path.display()))).expect("opened")
+}
+
+#[tokio::test]
+async fn a_directory_and_memory_behave_alike() {
+    let root = tempfile::tempdir().expect("created");
+    let names = ["a/b-c", "a/b/c", "a/b/d/e", "a/b0", "ab/c"];
+    for bucket in [
+        directory(root.path()),
+        Bucket::over("", MemoryBackend::new()),
+    ] {
+        for name in names.iter().rev() {
+            bucket.put(name, Bytes::from(*name)).await.expect("put");
+        }
+        let list = async |folder, after, max| -> Vec<String> {
+            let listed = bucket.list(folder, after, max).await.expect("listed");
+            listed.into_iter().map(|it| it.name).collect()
+        };
+        assert_eq!(list("", None, 9).await, names);
+        assert_eq!(list("a/", Some("a/b/c"), 9).await, names[2..4]);
+        assert_eq!(list("a/", None, 2).await, names[..2]);
+        assert_eq!(list("x/", None, 2).await, [""; 0]);
+        assert_eq!(bucket.get_range("a/b0", 1..3).await, Ok("/b".into()));
+        let short = bucket.get_range("a/b0", 1..9).await;
+        assert!(matches!(short, Err(BucketError::Damaged { .. })));
+        for _ in 0..2 {
+            bucket.delete("a/b/d/e").await.expect("deleted");
+        }
+        let gone = bucket.get("a/b/d/e").await;
+        assert!(matches!(gone, Err(BucketError::Missing { .. })));
+        assert_eq!(bucket.requests(Operation::Put), 5);
+    }
+}
+
+#[tokio::test]
+async fn a_directory_that_is_absent_is_neither_created_nor_empty() {
+    let root = tempfile::tempdir().expect("created");
+    let bucket = directory(&root.path().join("unmounted"));
+    let put = bucket.put("a/b", Bytes::new()).await;
+    assert!(matches!(put, Err(BucketError::NoSuchBucket(_))));
+    let listed = bucket.list_all("a/").await;
+    assert!(matches!(listed, Err(BucketError::NoSuchBucket(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_without_a_response_ends() {
+    let backend = MemoryBackend::new();
+    backend.set_faults(Faults {
+        delay: Duration::from_hours(1),
+        ..Faults::default()
+    });
+    let listed = Bucket::over("", backend).list_all("").await;
+    assert!(matches!(listed, Err(BucketError::Unreachable(_))));
+}
+
+#[test]
+fn a_wrong_url_is_rejected_without_showing_it() {
+    for url in [
+        "bucket",
+        "s3://",
+        "s3://a:secret@b",
+        "s3://b/../secret",
+        "ftp://b",
+        "file://secret/x",
+    ] {
+        let error = Bucket::open(&BucketConfig::new(url))
+            .expect_err(url)
+            .to_string();
+        assert!(
+            error.contains("must be s3://") && !error.contains("secret"),
+            "{error}"
+        );
+    }
+    let disabled = |name: &str| (name == "AWS_EC2_METADATA_DISABLED").then(|| "true".to_owned());
+    let error = Bucket::open(&BucketConfig::new("s3://b").with_environment(disabled));
+    assert!(
+        error
+            .expect_err("no keys")
+            .to_string()
+            .starts_with("no credentials")
+    );
+}
+
+proptest! {
+    #[test]
+    fn any_bytes_before_a_trailer_are_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        let object = [&bytes[..], b"\x01ANB"].concat();
+        prop_assert!(decode_object("x", &object.into()).is_err());
+    }
+}

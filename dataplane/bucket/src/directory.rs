@@ -1,0 +1,185 @@
+//! A directory as a bucket. The one of `object_store` lists in no order, and reads all names below a folder for each listing.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use crate::{Backend, BucketError, Listed};
+
+/// Holds objects until they are complete. Listings omit names that start with a dot.
+const INCOMPLETE: &str = ".incomplete";
+/// An older incomplete object was left by a crash.
+const INCOMPLETE_AGE_MAX: Duration = Duration::from_hours(1);
+
+/// The root is never created: its absence may mean that a volume is not mounted.
+pub(crate) struct Directory(pub Arc<Path>);
+
+impl Directory {
+    async fn run<T: Send + 'static>(
+        &self,
+        name: &str,
+        work: impl FnOnce(&Path, &str) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, BucketError> {
+        let (root, name) = (Arc::clone(&self.0), name.to_owned());
+        if name.starts_with('/') || name.split('/').any(|part| part.starts_with('.')) {
+            return Err(BucketError::Missing { name });
+        }
+        let done = tokio::task::spawn_blocking(move || {
+            let result = fs::metadata(&root).and_then(|_| work(&root, &name));
+            result.map_err(|error| {
+                let text = format!("{}: {error}", root.display());
+                match error.kind() {
+                    ErrorKind::PermissionDenied => BucketError::Denied(text),
+                    _ if !root.is_dir() => BucketError::NoSuchBucket(text),
+                    ErrorKind::NotFound => BucketError::Missing { name },
+                    _ => BucketError::Unreachable(text),
+                }
+            })
+        });
+        let done = done.await;
+        done.map_err(|error| BucketError::Unreachable(error.to_string()))?
+    }
+}
+
+#[async_trait]
+impl Backend for Directory {
+    async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        let written = self.run(name, move |root, name| put(root, name, &bytes));
+        written.await.map_err(|error| match error {
+            BucketError::Missing { name } => {
+                BucketError::Unreachable(format!("the folder of {name} was deleted meanwhile"))
+            }
+            other => other,
+        })
+    }
+
+    async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError> {
+        self.run(name, |root, name| {
+            let mut file = File::open(root.join(name))?;
+            let Range { start, end } = range.unwrap_or(0..u64::MAX);
+            let len = end.min(file.metadata()?.len()).saturating_sub(start);
+            let mut bytes = vec![0; usize::try_from(len).map_err(io::Error::other)?];
+            file.seek(SeekFrom::Start(start))?;
+            file.read_exact(&mut bytes)?;
+            Ok(bytes.into())
+        })
+        .await
+    }
+
+    async fn list(
+        &self,
+        folder: &str,
+        after: Option<&str>,
+        max: usize,
+    ) -> Result<Vec<Listed>, BucketError> {
+        let after = after.unwrap_or_default().to_owned();
+        self.run(folder, move |root, folder| {
+            let mut found = Vec::new();
+            list(root, folder, &after, max, &mut found)?;
+            Ok(found)
+        })
+        .await
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), BucketError> {
+        self.run(name, |root, name| {
+            unless_absent(fs::remove_file(root.join(name)))?;
+            // Only empty folders can be removed. The top ones stay, because puts use them all the time.
+            let _ = folders(root, name)
+                .skip(1)
+                .collect::<Vec<_>>()
+                .iter()
+                .rev()
+                .try_for_each(fs::remove_dir);
+            Ok(())
+        })
+        .await
+    }
+}
+
+/// The folders of an object, from the top.
+fn folders(root: &Path, name: &str) -> impl Iterator<Item = PathBuf> {
+    name.match_indices('/')
+        .map(|(at, _)| root.join(&name[..at]))
+}
+
+fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn create_folder(path: &Path) -> io::Result<()> {
+    match fs::create_dir(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        result => result,
+    }
+}
+
+fn put(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let incomplete = root.join(INCOMPLETE);
+    create_folder(&incomplete)?;
+    for file in fs::read_dir(&incomplete)?.flatten() {
+        let written = file.metadata().and_then(|it| it.modified());
+        if written.is_ok_and(|it| it.elapsed().is_ok_and(|age| age > INCOMPLETE_AGE_MAX)) {
+            let _ = fs::remove_file(file.path());
+        }
+    }
+    let temporary = incomplete.join(format!("{:032x}", fastrand::u128(..)));
+    let mut file = File::create_new(&temporary)?;
+    let mut write = || {
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        folders(root, name).try_for_each(|it| create_folder(&it))?;
+        fs::rename(&temporary, root.join(name))
+    };
+    write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    // All of them: another writer may have created a folder and not synced it yet.
+    let mut changed = folders(root, name).chain([root.to_owned()]);
+    changed.try_for_each(|it| File::open(it)?.sync_all())
+}
+
+fn list(
+    root: &Path,
+    folder: &str,
+    after: &str,
+    max: usize,
+    found: &mut Vec<Listed>,
+) -> io::Result<()> {
+    let mut names = Vec::new();
+    for file in unless_absent(fs::read_dir(root.join(folder)))?
+        .into_iter()
+        .flatten()
+    {
+        let file = file?;
+        let own = file.file_name();
+        let Some(own) = own.to_str().filter(|it| !it.starts_with('.')) else {
+            continue;
+        };
+        let is_folder = file.file_type()?.is_dir();
+        let name = format!("{folder}{own}{}", if is_folder { "/" } else { "" });
+        if name.as_str() > after || (is_folder && after.starts_with(&name)) {
+            names.push(name);
+        }
+    }
+    names.sort_unstable();
+    for name in names {
+        if found.len() >= max {
+            break;
+        }
+        if name.ends_with('/') {
+            list(root, &name, after, max, found)?;
+        } else if let Some(file) = unless_absent(fs::metadata(root.join(&name)))? {
+            let bytes = file.len();
+            found.push(Listed { name, bytes });
+        }
+    }
+    Ok(())
+}

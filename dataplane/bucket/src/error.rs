@@ -1,0 +1,57 @@
+//! Why a request to the bucket failed.
+
+use std::error::Error;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BucketError {
+    /// The text says what to change.
+    #[error("{0}")]
+    Configuration(String),
+    #[error("the bucket denies access ({0}): check the credentials and their permissions")]
+    Denied(String),
+    #[error("the bucket does not exist ({0}): create it, or correct the URL")]
+    NoSuchBucket(String),
+    /// No response, or one that a retry may change. A put may have taken effect.
+    #[error("the bucket is unreachable: {0}")]
+    Unreachable(String),
+    #[error("the object {name} is missing in the bucket")]
+    Missing { name: String },
+    #[error("the object {name} in the bucket is damaged: {reason}")]
+    Damaged { name: String, reason: String },
+    #[error(
+        "the object {name} has version {version}, and this release reads version 1: run the release that wrote it"
+    )]
+    UnknownVersion { name: String, version: u8 },
+}
+
+impl BucketError {
+    pub fn damaged(name: &str, reason: impl Into<String>) -> Self {
+        Self::Damaged {
+            name: name.to_owned(),
+            reason: reason.into(),
+        }
+    }
+
+    /// Whether the error concerns one object, and a retry fails too.
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Missing { .. } | Self::Damaged { .. } | Self::UnknownVersion { .. }
+        )
+    }
+}
+
+/// The first error of this type among `error` and its causes.
+pub fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+    let mut causes = std::iter::successors(Some(error), |error| {
+        // The source of an I/O error is not the error that it wraps, but the source of that one.
+        match error
+            .downcast_ref::<std::io::Error>()
+            .and_then(std::io::Error::get_ref)
+        {
+            Some(wrapped) => Some(wrapped as &(dyn Error + 'static)),
+            None => (*error).source(),
+        }
+    });
+    causes.find_map(<dyn Error>::downcast_ref)
+}

@@ -1,0 +1,127 @@
+//! What may be deleted from a bucket.
+//!
+//! Within a generation, the start of a shard only advances, and a shard that was deleted never returns. So the oldest kept point
+//! of each generation speaks for all later ones.
+
+use std::ops::Range;
+
+use super::{Point, PointName};
+use crate::{ShardUid, Timestamp};
+
+/// The position of the oldest point to keep among `points`, which are sorted. It is the last one before `horizon`, so that a restore
+/// reaches each later time. The newest one always stays.
+pub fn first_kept(points: &[PointName], horizon: Timestamp) -> usize {
+    let inside = points.iter().position(|point| point.time >= horizon);
+    inside.unwrap_or(points.len()).saturating_sub(1)
+}
+
+/// The oldest kept point of each generation that has one.
+#[derive(Clone, Debug)]
+pub struct KeptPoints(Vec<Point>);
+
+impl KeptPoints {
+    /// `None` without a point: then nothing is known to be garbage.
+    pub fn new(mut oldest: Vec<Point>) -> Option<Self> {
+        oldest.sort_by_key(|point| point.name);
+        (!oldest.is_empty()).then_some(Self(oldest))
+    }
+
+    /// Whether `round` of `generation` is older than all kept points.
+    pub fn follow(&self, generation: u32, round: u64) -> bool {
+        let oldest = self.0[0].name;
+        (generation, round) < (oldest.claim.generation, oldest.round)
+    }
+
+    /// Whether a kept point may name the catalog object `name`, which `round` of `generation` wrote.
+    pub fn need_catalog(&self, generation: u32, round: u64, name: &str) -> bool {
+        !self.follow(generation, round) || self.0.iter().any(|point| point.catalog == name)
+    }
+
+    /// The shards that have expired entries in all kept points, each with the index below which they have.
+    pub fn expired(&self) -> impl Iterator<Item = (ShardUid, u64)> {
+        let start = |uid: &ShardUid| {
+            let spans = self.0.iter().map(|point| point.shards.get(uid));
+            let starts = spans.map(|span| span.map_or(0, |it| it.start_index));
+            starts.min().filter(|start| *start > 0)
+        };
+        let shards = self.0[0].shards.keys();
+        shards.filter_map(move |uid| Some((*uid, start(uid)?)))
+    }
+
+    /// Whether a shard whose deletion [they follow](Self::follow) is in a kept point. A restore can bring it back.
+    pub fn have(&self, shard: ShardUid) -> bool {
+        self.0.iter().any(|point| point.shards.contains_key(&shard))
+    }
+
+    /// For a block of a tail that [they follow](Self::follow): the entries that a kept point needs. A later generation needs
+    /// none, because its restore has turned them into chunks.
+    pub fn needed_of(&self, generation: u32, shard: ShardUid, block: Range<u64>) -> Range<u64> {
+        let oldest = Some(&self.0[0]).filter(|it| it.name.claim.generation == generation);
+        match oldest.and_then(|point| point.shards.get(&shard)) {
+            Some(span) => block.start.max(span.start_index)..block.end,
+            None => 0..0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::backup::Claim;
+    use crate::tiering::ShardEnd;
+
+    const SHARD: ShardUid = ShardUid::from_bits(1);
+
+    fn name(generation: u32, round: u64, secs: u64) -> PointName {
+        let (claim, time) = (Claim { generation, id: 7 }, Timestamp::from_secs(secs));
+        PointName { claim, round, time }
+    }
+
+    fn point(generation: u32, start: Option<u64>) -> Point {
+        let span = |start_index| ShardEnd {
+            start_index,
+            end_index: 100,
+            ..ShardEnd::default()
+        };
+        Point {
+            name: name(generation, 5, 0),
+            catalog: "used".to_owned(),
+            shards: start.map(|it| (SHARD, span(it))).into_iter().collect(),
+            behind: BTreeSet::new(),
+            complete_at: None,
+        }
+    }
+
+    #[test]
+    fn the_last_point_before_the_window_stays_and_so_does_the_newest() {
+        let points = [name(1, 1, 10), name(1, 2, 20), name(2, 1, 30)];
+        for (horizon, first) in [(5, 0), (15, 0), (25, 1), (999, 2)] {
+            assert_eq!(first_kept(&points, Timestamp::from_secs(horizon)), first);
+        }
+        let clock_went_back = [name(1, 1, 10), name(1, 2, 50), name(1, 3, 1)];
+        assert_eq!(first_kept(&clock_went_back, Timestamp::from_secs(40)), 0);
+    }
+
+    #[test]
+    fn entries_expire_only_if_they_have_in_each_generation() {
+        let expired = |points| {
+            let kept = KeptPoints::new(points).unwrap();
+            kept.expired().collect::<Vec<_>>()
+        };
+        let both = vec![point(1, Some(40)), point(2, Some(30))];
+        assert_eq!(expired(both), [(SHARD, 30)]);
+        assert_eq!(expired(vec![point(1, Some(40)), point(2, None)]), []);
+        assert_eq!(expired(vec![point(1, None), point(2, Some(40))]), []);
+    }
+
+    #[test]
+    fn only_the_unexpired_entries_of_an_old_tail_are_needed() {
+        let kept = KeptPoints::new(vec![point(2, Some(40))]).unwrap();
+        assert_eq!(kept.needed_of(2, SHARD, 20..50), 40..50);
+        assert!(kept.needed_of(1, SHARD, 20..50).is_empty());
+        assert!(kept.follow(2, 4) && kept.follow(1, 9) && !kept.follow(2, 5));
+        assert!(kept.need_catalog(2, 1, "used") && !kept.need_catalog(2, 1, "other"));
+    }
+}

@@ -1,0 +1,67 @@
+//! Which indexes of a log some objects contain. They may overlap.
+
+use std::ops::Range;
+
+/// A set of log indexes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Coverage {
+    /// Ascending, and with a gap between any two.
+    ranges: Vec<Range<u64>>,
+}
+
+impl Coverage {
+    pub fn add(&mut self, mut range: Range<u64>) {
+        if range.is_empty() {
+            return;
+        }
+        let first = self.ranges.partition_point(|it| it.end < range.start);
+        let last = self.ranges.partition_point(|it| it.start <= range.end);
+        for joined in self.ranges.drain(first..last) {
+            range = range.start.min(joined.start)..range.end.max(joined.end);
+        }
+        self.ranges.insert(first, range);
+    }
+
+    /// The first part of `wanted` that the set lacks.
+    pub fn first_gap(&self, wanted: Range<u64>) -> Option<Range<u64>> {
+        let mut next = self.ranges.partition_point(|it| it.end <= wanted.start);
+        let mut start = wanted.start;
+        if let Some(covering) = self.ranges.get(next).filter(|it| it.start <= start) {
+            (start, next) = (covering.end, next + 1);
+        }
+        let end = self.ranges.get(next).map_or(u64::MAX, |it| it.start);
+        Some(start..end.min(wanted.end)).filter(|gap| !gap.is_empty())
+    }
+}
+
+impl FromIterator<Range<u64>> for Coverage {
+    fn from_iter<T: IntoIterator<Item = Range<u64>>>(ranges: T) -> Self {
+        let mut coverage = Self::default();
+        for range in ranges {
+            coverage.add(range);
+        }
+        coverage
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_first_gap_is_that_of_a_plain_set(
+            ranges in proptest::collection::vec((0_u64..40, 0_u64..8), 0..8),
+            start in 0_u64..50,
+            end in 0_u64..50,
+        ) {
+            let ranges: Vec<_> = ranges.iter().map(|(start, length)| *start..start + length).collect();
+            let has = |index: &u64| ranges.iter().any(|it| it.contains(index));
+            let expected = (start..end).find(|it| !has(it)).map(|first| first..(first..end).find(has).unwrap_or(end));
+            let coverage: Coverage = ranges.iter().cloned().collect();
+            prop_assert_eq!(coverage.first_gap(start..end), expected);
+        }
+    }
+}

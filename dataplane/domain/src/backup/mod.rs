@@ -1,0 +1,21 @@
+//! The decisions of backup and restore: who may write to a bucket, what a restore point contains, what may be deleted, and which
+//! catalog a restore creates. The crate `backup` carries them out.
+//!
+//! **Invariant:** a restored installation never continues a log of the backup. So all objects of a shard UID have the same
+//! entries, whichever installation wrote them.
+
+mod claim;
+mod collect;
+mod coverage;
+mod point;
+mod restore;
+mod stored_catalog;
+
+pub use claim::{Claim, InvalidClaim, Standing};
+pub use collect::{KeptPoints, first_kept};
+pub use coverage::Coverage;
+pub use point::{
+    BackupStatus, Point, PointName, RoundSpans, TailReport, TailRequest, deleted_shards,
+};
+pub use restore::{RestorePlan, StateReplay, plan_restore};
+pub use stored_catalog::StoredCatalog;

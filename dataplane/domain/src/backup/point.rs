@@ -1,0 +1,202 @@
+//! A restore point: one consistent state of an installation, and how a round arrives at it.
+//!
+//! A round first notes the end of the internal shard, then takes the catalog, and then notes the ends of the other shards. So no
+//! checkpoint is ahead of the records, and each parent is complete if its child has a record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::Claim;
+use crate::catalog::{ShardStatus, Snapshot, Stream, StreamStatus};
+use crate::tiering::ShardEnd;
+use crate::{ShardUid, StreamUid, Timestamp};
+
+/// Asks the leaders of shards to upload all their committed entries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TailRequest {
+    pub generation: u32,
+    pub round: u64,
+    /// Each with the index below which the bucket has its entries.
+    pub shards: Vec<(ShardUid, u64)>,
+}
+
+/// For each shard, the entries that the bucket has now, or why it lacks some. Entries after the last record are left out.
+pub type TailReport = Vec<(ShardUid, Result<ShardEnd, String>)>;
+
+/// Identifies a point. Points sort by generation and round, whatever the clock did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PointName {
+    pub claim: Claim,
+    pub round: u64,
+    /// When the round began. A complete point has everything that was acknowledged before.
+    pub time: Timestamp,
+}
+
+impl PointName {
+    /// The inverse of `to_string`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (claim, rest) = text.split_once('/')?;
+        let (round, time) = rest.split_once('-')?;
+        let name = Self {
+            claim: claim.parse().ok()?,
+            round: round.parse().ok()?,
+            time: Timestamp::from_millis(time.parse().ok()?),
+        };
+        (name.to_string() == text).then_some(name)
+    }
+}
+
+impl fmt::Display for PointName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (claim, round, time) = (self.claim, self.round, self.time.as_millis());
+        write!(f, "{claim}/{round:012}-{time:015}")
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Point {
+    pub name: PointName,
+    /// The name of the catalog object.
+    pub catalog: String,
+    /// All shards of the catalog.
+    pub shards: BTreeMap<ShardUid, ShardEnd>,
+    /// The shards that have the span of an earlier round. The point is partial if there are any.
+    pub behind: BTreeSet<ShardUid>,
+    /// The time of the newest complete point of this generation, which may be this one.
+    pub complete_at: Option<Timestamp>,
+}
+
+/// What the process that writes points has observed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupStatus {
+    /// Set while the installation is known to own the prefix.
+    pub generation: Option<u32>,
+    pub newest_point: Option<Timestamp>,
+    pub newest_complete_point: Option<Timestamp>,
+    /// Why the last round failed, or gave a partial point.
+    pub last_error: Option<String>,
+    /// The installation must stop accepting puts. `last_error` says why.
+    pub is_superseded: bool,
+}
+
+/// The spans of the point that a round is about to write.
+#[derive(Clone, Debug, Default)]
+pub struct RoundSpans {
+    previous: BTreeMap<ShardUid, ShardEnd>,
+    reported: BTreeMap<ShardUid, Result<ShardEnd, String>>,
+}
+
+impl RoundSpans {
+    /// `previous` are the spans of the last point.
+    pub fn after(previous: BTreeMap<ShardUid, ShardEnd>) -> Self {
+        let reported = BTreeMap::new();
+        Self { previous, reported }
+    }
+
+    /// The shards to ask. A child that is not open in the catalog counts as empty: it may get records at any time, and its
+    /// parents may have been asked before they closed.
+    pub fn wanted<'a>(&self, streams: impl Iterator<Item = &'a Stream>) -> Vec<(ShardUid, u64)> {
+        let serving = streams.filter(|stream| stream.is_serving());
+        let shards = serving.flat_map(|stream| stream.shards.values());
+        let opened = shards.filter(|shard| shard.status != ShardStatus::Creating);
+        let with_end = |uid| (uid, self.previous.get(&uid).map_or(0, |it| it.end_index));
+        opened.map(|shard| with_end(shard.uid)).collect()
+    }
+
+    /// Takes the answers for the shards in `asked`.
+    pub fn note(&mut self, asked: &[(ShardUid, u64)], report: TailReport) {
+        let mut report: BTreeMap<_, _> = report.into_iter().collect();
+        for &(uid, backed_up) in asked {
+            let answer = match report.remove(&uid) {
+                None => Err("its leader did not respond".to_owned()),
+                Some(Ok(span)) if span.end_index < backed_up => Err(format!(
+                    "its log ends at entry {}, and the backup at entry {backed_up}: the log has lost entries",
+                    span.end_index
+                )),
+                Some(answer) => answer,
+            };
+            self.reported.insert(uid, answer);
+        }
+    }
+
+    /// The spans of all shards of `catalog`, those that are behind, and the reason for the first of them.
+    pub fn finish(
+        self,
+        catalog: &Snapshot,
+    ) -> (
+        BTreeMap<ShardUid, ShardEnd>,
+        BTreeSet<ShardUid>,
+        Option<String>,
+    ) {
+        let (mut spans, mut behind, mut reason) = (BTreeMap::new(), BTreeSet::new(), None);
+        for stream in backed_up_streams(catalog) {
+            // Parents have lower IDs than their children.
+            for shard in stream.shards.values() {
+                let previous = self.previous.get(&shard.uid).cloned().unwrap_or_default();
+                let mut parents = shard.parents().filter_map(|id| stream.shards.get(&id));
+                // Once a shard is in a point, its parents are complete.
+                let follows_gap =
+                    previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
+                let span = match self.reported.get(&shard.uid) {
+                    None => previous,
+                    Some(Ok(span)) if !follows_gap => with_later_start(span, &previous),
+                    Some(answer) => {
+                        if let (None, Err(error)) = (&reason, answer) {
+                            let (id, name) = (shard.id, &stream.name);
+                            reason = Some(format!("{id} of the stream {name}: {error}"));
+                        }
+                        behind.insert(shard.uid);
+                        previous
+                    }
+                };
+                spans.insert(shard.uid, span);
+            }
+        }
+        (spans, behind, reason)
+    }
+}
+
+/// A new leader may know an earlier start, but the collector may have deleted what is before the later one.
+fn with_later_start(span: &ShardEnd, previous: &ShardEnd) -> ShardEnd {
+    ShardEnd {
+        start_index: span.start_index.max(previous.start_index),
+        start_ordinal: span.start_ordinal.max(previous.start_ordinal),
+        expired_before: span.expired_before.max(previous.expired_before),
+        ..span.clone()
+    }
+}
+
+pub(super) fn backed_up_streams(catalog: &Snapshot) -> impl Iterator<Item = &Stream> {
+    let streams = catalog.streams.values().map(|stream| &**stream);
+    streams.filter(|stream| stream.status != StreamStatus::Deleting)
+}
+
+/// The shards of `before` that have expired or were deleted with their stream. That `after` lacks a shard is no proof of either:
+/// `is_deleted` must confirm it for a stream, and the time for a closed shard.
+pub fn deleted_shards(
+    before: &Snapshot,
+    after: &Snapshot,
+    now: Timestamp,
+    is_deleted: impl Fn(StreamUid) -> bool,
+) -> Vec<ShardUid> {
+    let mut deleted = Vec::new();
+    for stream in backed_up_streams(before) {
+        let current = after.streams.get(&stream.name);
+        let shards = stream.shards.values();
+        match current.filter(|it| it.uid == stream.uid && it.status != StreamStatus::Deleting) {
+            Some(current) => {
+                let hours = stream.retention_hours.min(current.retention_hours);
+                let horizon = crate::retention::trim_horizon(now, hours);
+                let gone = shards.filter(|shard| !current.shards.contains_key(&shard.id));
+                let expired = gone.filter(|it| it.closed_at().is_some_and(|at| at < horizon));
+                deleted.extend(expired.map(|shard| shard.uid));
+            }
+            None if is_deleted(stream.uid) => deleted.extend(shards.map(|shard| shard.uid)),
+            None => {}
+        }
+    }
+    deleted
+}

@@ -1,0 +1,190 @@
+//! The catalog of a restored installation. All shards of the backup are closed at their recorded ends, and new ones take the puts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::catalog::{
+    BeginOperations, Change, ChangeError, FinishOperations, FinishedOperation, NewOperation,
+    ReplaceShards, Shard, Snapshot, Stream, StreamBecameActive, StreamStatus,
+};
+use crate::reshard::next_operations;
+use crate::tiering::ShardEnd;
+use crate::{ShardId, ShardUid, StreamName, Timestamp};
+
+#[derive(Clone, Debug)]
+pub struct RestorePlan {
+    /// The log of each open child must be activated with its `epoch` and `opened_at`.
+    pub catalog: Snapshot,
+    /// All closed shards. They get no log: the bucket serves them up to these ends.
+    pub archived: BTreeMap<ShardUid, ShardEnd>,
+    /// For each internal shard.
+    pub states: Vec<StateReplay>,
+}
+
+/// An internal shard gets a new log with the records of the old one. Nothing may use it before it has them all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateReplay {
+    pub stream: StreamName,
+    pub shard: ShardId,
+    pub source: ShardUid,
+    pub span: ShardEnd,
+}
+
+/// `backup` and `spans` are those of one point. The same arguments give the same plan.
+pub fn plan_restore(
+    backup: &Snapshot,
+    spans: &BTreeMap<ShardUid, ShardEnd>,
+    now: Timestamp,
+    random: &mut dyn FnMut() -> u128,
+) -> Result<RestorePlan, ChangeError> {
+    let mut planner = Planner {
+        catalog: backup.clone(),
+        spans,
+        now,
+        random,
+    };
+    let (mut archived, mut states) = (BTreeMap::new(), Vec::new());
+    for (name, stream) in &backup.streams {
+        // Clients may have positions in the shards of an unfinished creation or reshard, so those are replaced too.
+        if stream.status == StreamStatus::Creating {
+            let (name, uid) = (name.clone(), stream.uid);
+            planner.apply(StreamBecameActive { name, uid })?;
+        }
+        if name.is_internal() {
+            states.extend(planner.renew_logs(name)?);
+        } else {
+            planner.finish_reshard(name)?;
+            planner.replace_shards(name)?;
+            archived.extend(planner.closed_ends(name));
+        }
+    }
+    let catalog = planner.catalog;
+    Ok(RestorePlan {
+        catalog,
+        archived,
+        states,
+    })
+}
+
+struct Planner<'a> {
+    catalog: Snapshot,
+    spans: &'a BTreeMap<ShardUid, ShardEnd>,
+    now: Timestamp,
+    random: &'a mut dyn FnMut() -> u128,
+}
+
+impl Planner<'_> {
+    fn apply(&mut self, change: impl Into<Change>) -> Result<(), ChangeError> {
+        self.catalog = self.catalog.apply(&change.into(), self.now)?.0;
+        Ok(())
+    }
+
+    fn stream(&self, name: &StreamName) -> Arc<Stream> {
+        Arc::clone(&self.catalog.streams[name])
+    }
+
+    fn span(&self, shard: &Shard) -> ShardEnd {
+        self.spans.get(&shard.uid).cloned().unwrap_or_default()
+    }
+
+    fn uids(&mut self, count: usize) -> Vec<ShardUid> {
+        let uids = (0..count).map(|_| ShardUid::from_bits((self.random)()));
+        uids.collect()
+    }
+
+    fn finish_reshard(&mut self, name: &StreamName) -> Result<(), ChangeError> {
+        loop {
+            let stream = self.stream(name);
+            let Some(running) = stream.running_reshard() else {
+                return Ok(());
+            };
+            let (uid, reshard) = (stream.uid, running.id);
+            let next = next_operations(&stream, running);
+            if running.running.is_empty() && !next.is_empty() {
+                let operations = next.into_iter().map(|operation| NewOperation {
+                    child_uids: self.uids(operation.child_count()),
+                    operation,
+                });
+                let operations = operations.collect();
+                let stream = name.clone();
+                self.apply(BeginOperations {
+                    stream,
+                    uid,
+                    reshard,
+                    operations,
+                })?;
+                continue;
+            }
+            let finished = running.running.iter().map(|operation| {
+                let parents = (operation.parents.iter()).filter_map(|id| stream.shards.get(id));
+                let arrivals = parents.map(|parent| self.span(parent).last_arrival);
+                FinishedOperation {
+                    epoch: operation.epoch,
+                    last_arrival: arrivals.max().unwrap_or_default(),
+                }
+            });
+            let (stream, finished) = (name.clone(), finished.collect());
+            self.apply(FinishOperations {
+                stream,
+                uid,
+                reshard,
+                finished,
+            })?;
+        }
+    }
+
+    fn replace_shards(&mut self, name: &StreamName) -> Result<(), ChangeError> {
+        let stream = self.stream(name);
+        let open = stream.open_shards.ids();
+        let arrivals = (open.iter()).map(|id| (*id, self.span(&stream.shards[id]).last_arrival));
+        let last_arrivals = arrivals.collect();
+        let change = ReplaceShards {
+            stream: name.clone(),
+            restore: u64::try_from((self.random)() >> 64).expect("64 bits"),
+            random: (self.random)(),
+            uids: self.uids(open.len() * ReplaceShards::UIDS_PER_SHARD),
+            last_arrivals,
+        };
+        self.apply(change)
+    }
+
+    fn closed_ends(&self, name: &StreamName) -> BTreeMap<ShardUid, ShardEnd> {
+        let (stream, mut ends) = (self.stream(name), BTreeMap::<_, ShardEnd>::new());
+        // Parents have lower IDs than their children.
+        for shard in stream.shards.values() {
+            for parent in shard.parents().filter_map(|id| stream.shards.get(&id)) {
+                ends.entry(parent.uid)
+                    .and_modify(|end| end.children.push(shard.id));
+            }
+            if shard.status.is_closed() {
+                let end = ShardEnd {
+                    is_closed: true,
+                    epoch: shard.epoch,
+                    children: Vec::new(),
+                    ..self.span(shard)
+                };
+                ends.insert(shard.uid, end);
+            }
+        }
+        ends
+    }
+
+    fn renew_logs(&mut self, name: &StreamName) -> Result<Vec<StateReplay>, ChangeError> {
+        let (mut stream, mut states) = (Stream::clone(&self.stream(name)), Vec::new());
+        for shard in stream.shards.clone().values() {
+            states.push(StateReplay {
+                stream: name.clone(),
+                shard: shard.id,
+                source: shard.uid,
+                span: self.span(shard),
+            });
+            let renewed = Shard {
+                uid: ShardUid::from_bits((self.random)()),
+                ..Shard::clone(shard)
+            };
+            stream.shards.insert(shard.id, Arc::new(renewed));
+        }
+        self.catalog = self.catalog.with_stream(stream)?;
+        Ok(states)
+    }
+}

@@ -1,0 +1,106 @@
+//! The name of a chunk. Names are the index of the bucket: they sort by the end of their entries in the log.
+//!
+//! ```text
+//! shards/UID/END[0..9]/END[9..12]/END[12..16]-FIRST-FIRSTORDINAL-NEXTORDINAL-PREVIOUSTIME-LASTTIME-LASTCHECKSUM-BYTES-CHECKSUM
+//! ```
+//!
+//! Numbers are hexadecimal. The two folders keep directories small where a store has them.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::{ShardUid, Timestamp};
+
+/// Consecutive committed log entries of one shard, in one object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ChunkName {
+    pub shard: ShardUid,
+    /// The index after the last entry.
+    pub end_index: u64,
+    pub first_index: u64,
+    pub first_ordinal: u64,
+    /// The ordinal after the last record.
+    pub next_ordinal: u64,
+    /// No entry before the chunk arrived later. It shows that missing chunks have expired.
+    pub previous_time: Timestamp,
+    /// The time of the last entry.
+    pub last_time: Timestamp,
+    /// The checksum of the last entry's header. A log with the same header there is the log of the chunk.
+    pub last_checksum: u32,
+    /// The size of the object.
+    pub bytes: u32,
+    /// The checksum of the object's footer, which has those of the blocks.
+    pub checksum: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("not the name of a chunk")]
+pub struct InvalidChunkName;
+
+impl ChunkName {
+    /// The folder with all chunks of `shard`.
+    pub fn folder(shard: ShardUid) -> String {
+        format!("shards/{shard}/")
+    }
+
+    /// Sorts after the chunks that end at `index` or earlier, and before all others.
+    pub fn after(shard: ShardUid, index: u64) -> String {
+        format!("{}.", stem(shard, index))
+    }
+
+    pub fn contains(&self, index: u64) -> bool {
+        (self.first_index..self.end_index).contains(&index)
+    }
+}
+
+fn stem(shard: ShardUid, end: u64) -> String {
+    let (high, middle, low) = (end >> 28, (end >> 16) & 0xfff, end & 0xffff);
+    format!("shards/{shard}/{high:09x}/{middle:03x}/{low:04x}")
+}
+
+impl fmt::Display for ChunkName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}-{:x}-{:x}-{:x}-{:x}-{:x}-{:08x}-{:x}-{:08x}",
+            stem(self.shard, self.end_index),
+            self.first_index,
+            self.first_ordinal,
+            self.next_ordinal,
+            self.previous_time.as_millis(),
+            self.last_time.as_millis(),
+            self.last_checksum,
+            self.bytes,
+            self.checksum,
+        )
+    }
+}
+
+impl FromStr for ChunkName {
+    type Err = InvalidChunkName;
+
+    fn from_str(text: &str) -> Result<Self, InvalidChunkName> {
+        let chunk = parse(text).filter(|it| it.first_index < it.end_index);
+        // Only the one spelling sorts correctly, and names the object.
+        let chunk = chunk.filter(|it| it.to_string() == text);
+        chunk.ok_or(InvalidChunkName)
+    }
+}
+
+fn parse(text: &str) -> Option<ChunkName> {
+    let (shard, rest) = text.strip_prefix("shards/")?.split_once('/')?;
+    let mut fields = rest.split(['/', '-']);
+    let mut next = || u64::from_str_radix(fields.next()?, 16).ok();
+    Some(ChunkName {
+        shard: shard.parse().ok()?,
+        end_index: (next()? << 28) | (next()? << 16) | next()?,
+        first_index: next()?,
+        first_ordinal: next()?,
+        next_ordinal: next()?,
+        previous_time: Timestamp::from_millis(next()?),
+        last_time: Timestamp::from_millis(next()?),
+        last_checksum: next()?.try_into().ok()?,
+        bytes: next()?.try_into().ok()?,
+        checksum: next()?.try_into().ok()?,
+    })
+}

@@ -1,0 +1,14 @@
+//! Decides which log entries go to the bucket, which may then leave a volume, and where a reader finds them (ADR 29).
+
+mod chunk_name;
+mod listing;
+mod policy;
+mod shard_end;
+
+#[cfg(test)]
+mod tiering_test;
+
+pub use chunk_name::{ChunkName, InvalidChunkName};
+pub use listing::{ColdRange, ExpiryScan, Search, Target, covered_end};
+pub use policy::{CHUNK_BYTES, LOCAL_RETENTION_MIN, Space, TierPolicy, Waiting};
+pub use shard_end::ShardEnd;

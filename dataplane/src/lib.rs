@@ -17,3 +17,4 @@ mod pipes;
 mod preflight;
 mod restore;
 pub mod standalone;
+mod tiering;

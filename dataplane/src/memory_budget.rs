@@ -11,6 +11,8 @@ const BLOCK_CACHE_DEFAULT: u64 = 16 << 20;
 const BODIES_MIN: u64 = 16 << 20;
 /// About one second of writes on a fast disk. More would only wait.
 const QUEUED_MAX: u64 = 256 << 20;
+/// Reading ahead for a few fast readers, and some chunks on their way.
+const TIER_MAX: u64 = 128 << 20;
 
 /// The memory limit of a process. All results are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +51,11 @@ impl MemoryBudget {
 
     pub(crate) fn block_cache(self, flag: u64) -> usize {
         lowered(flag, BLOCK_CACHE_DEFAULT, self.limit / 32)
+    }
+
+    /// Transfers to and from the bucket.
+    pub(crate) fn tier(self) -> usize {
+        to_usize(TIER_MAX.min(self.limit / 16))
     }
 
     /// Append tokens and calls.

@@ -117,6 +117,20 @@ PARTS = (
         (*BUILT, "kubernetes"),
     ),
     Part("durability", "tools/setup/pytest.sh 4 durability", Lane.WAITING, (*SERVER, "tests/durability", "tests/bench"), BUILT),
+    Part(
+        "tiering",
+        "tools/setup/pytest.sh 3 tiering",
+        Lane.WAITING,
+        (*SERVER, "tests/tiering", "tests/durability", "docs/tiered-storage.md"),
+        BUILT,
+    ),
+    Part(
+        "backup",
+        "tools/setup/pytest.sh 3 backup",
+        Lane.WAITING,
+        (*SERVER, "tests/backup", "tests/pipes/stand_ins.py", "tests/api/java", "docs/continuous-backup.md"),
+        BUILT,
+    ),
     Part("java", "tests/api/java/test.sh", Lane.WAITING, (*SERVER, "tests/api/java"), BUILT, "sdks"),
     Part("api", "tools/setup/pytest.sh 4 harness api/python", Lane.WAITING, (*SERVER, "tests/api/python"), BUILT),
     Part(

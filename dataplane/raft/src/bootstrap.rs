@@ -55,6 +55,7 @@ pub(crate) async fn bootstrap(group: &GroupState) -> Result<(), LogError> {
             position: Some(first),
             members: membership,
         },
+        cold: None,
     };
     let mut set = WriteSet::new();
     let mut put = |item, bytes: Vec<u8>| {

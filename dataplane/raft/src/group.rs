@@ -5,7 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::{Bootstrap, ReplicaId};
+use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::{Bootstrap, ReplicaId, Timestamp};
 use anabranch_store::LogError;
 use anabranch_store::entry::{Close, EntryBuilder};
 
@@ -21,7 +22,8 @@ use crate::repair::LogRepair;
 use crate::replica::Replica;
 use crate::running::Running;
 use crate::transport::receive::Receiver;
-use crate::{GroupSettings, Journal, Outcome, trimming};
+use crate::trimming::Trim;
+use crate::{GroupSettings, Journal, Outcome, archived, sync, trimming};
 
 /// This process's replica of one shard's Raft group.
 pub struct Group(GroupState);
@@ -85,9 +87,33 @@ impl Group {
         }
     }
 
-    /// Trims the log through entry `index`.
+    /// Trims the log through entry `index`, which has expired. The cold range ends.
     pub async fn trim_through(&self, index: u64) -> Result<(), LogError> {
-        trimming::trim_through(&self.0, index).await
+        trimming::trim_through(&self.0, index, Trim::Expired).await
+    }
+
+    /// Moves the entries through `index` to the cold range. The caller has verified them in the bucket. `newest` is their
+    /// latest arrival time.
+    pub async fn offload_through(&self, index: u64, newest: Timestamp) -> Result<(), LogError> {
+        trimming::trim_through(&self.0, index, Trim::Offloaded { newest }).await
+    }
+
+    /// Moves the trim horizon of the cold range forward to `before`.
+    pub async fn expire_cold(&self, before: Timestamp) -> Result<(), LogError> {
+        trimming::expire_cold(&self.0, before).await
+    }
+
+    /// Returns once the committed entries before `end_index` survive a power loss of all replicas.
+    pub async fn sync_through(&self, end_index: u64) -> Result<(), LogError> {
+        if !self.0.journal.has_async_durability() {
+            return Ok(());
+        }
+        sync::on_majority(&self.0, end_index).await
+    }
+
+    /// Makes a group that never ran a closed shard whose entries only the bucket has. Idempotent.
+    pub async fn adopt_archived(&self, end: &ShardEnd) -> Result<(), LogError> {
+        archived::adopt(&self.0, end).await
     }
 
     /// Whether the group runs, as a leader or a follower.

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use anabranch_domain::tiering::ColdRange;
 use anabranch_domain::{HighWatermark, InitialState, ShardUid, Timestamp};
 use anabranch_store::entry::{Entry, EntryPosition, Envelope, Position};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
@@ -17,6 +18,7 @@ use super::{ShardSnapshot, TailCache, recovery};
 use crate::in_flight::InFlightWrites;
 use crate::log_state::LogState;
 use crate::stored_values::encode_position;
+use crate::trimming::Trim;
 
 /// One shard's log.
 pub struct Journal {
@@ -220,6 +222,37 @@ impl Journal {
         self.with(|state| state.first_index()..state.visible_end())
     }
 
+    /// The entries before [`Self::visible`] that the bucket serves. `None` if there are none, too.
+    pub fn cold_range(&self) -> Option<ColdRange> {
+        self.with(|state| state.cold).flatten()
+    }
+
+    /// Moves the trim horizon of the cold range forward, in memory. The range ends when all of it has expired. Returns whether
+    /// it has changed.
+    pub fn expire_cold(&self, before: Timestamp) -> bool {
+        let is_changed = self.with_mut(|state| {
+            let left = state.cold.filter(|cold| cold.newest >= before);
+            let left = left.map(|cold| ColdRange {
+                expired_before: cold.expired_before.max(before),
+                ..cold
+            });
+            std::mem::replace(&mut state.cold, left) != left
+        });
+        is_changed == Some(true)
+    }
+
+    /// Notes that the entries of the cold range before `index` have expired. The next snapshot stores it.
+    pub fn advance_cold_start(&self, index: u64) {
+        self.with_mut(|state| {
+            let end = state.first_index();
+            let advanced = state.cold.map(|cold| ColdRange {
+                start_index: cold.start_index.max(index),
+                ..cold
+            });
+            state.cold = advanced.filter(|cold| cold.start_index < end);
+        });
+    }
+
     /// The first index of the entries in memory.
     pub fn tail_start(&self) -> Option<u64> {
         self.with(LogState::tail_start)
@@ -236,6 +269,20 @@ impl Journal {
                 }
             }
         });
+    }
+
+    /// The first of the visible entries `indexes`, and a few megabytes of the next ones. None if the first is trimmed. Blocks.
+    pub fn first_entries(&self, indexes: std::ops::Range<u64>) -> Result<Vec<Entry>, LogError> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        self.visit_tail(indexes.start, indexes.end, |entry| {
+            bytes += entry.payload().len();
+            entries.push(entry.clone());
+            bytes < 1 << 20
+        });
+        if entries.is_empty() {
+            return crate::catch_up::read_message(self, indexes);
+        }
+        Ok(entries)
     }
 
     /// The header of entry `index`, from memory or from disk. Blocks.
@@ -310,6 +357,10 @@ impl Journal {
         let next = self.envelope(first)?;
         // Without the next entry, the snapshot has the newest values. They are right only if nothing else was applied.
         let is_current = |state: &LogState| next.is_some() || state.applied == Some(purged);
+        // The cold range ends where the log starts now.
+        let is_current = |state: &LogState| {
+            is_current(state) && (state.cold.is_none() || state.purged == Some(purged))
+        };
         let snapshot = |state: &LogState| state.snapshot_at(purged, next.as_ref());
         Ok(self
             .with(|state| is_current(state).then(|| snapshot(state)))
@@ -351,11 +402,18 @@ impl Journal {
     }
 
     /// Adds the deletion of the entries up to `purged` to `set`, with a snapshot.
-    pub(crate) fn add_purge(&self, set: &mut WriteSet, purged: Position) {
+    pub(crate) fn add_purge(&self, set: &mut WriteSet, purged: Position, trim: Trim) {
         let first = self.with(LogState::first_index).unwrap_or(0);
         let value = encode_position(self.shard, purged);
         set.put_critical(Family::Raft, self.key(RaftItem::Purged), value);
-        self.add_snapshot(set);
+        let snapshot = self.with(|state| ShardSnapshot {
+            cold: state.cold_after(trim),
+            ..state.snapshot()
+        });
+        if let Some(snapshot) = snapshot {
+            let value = snapshot.encode(self.shard);
+            set.put_critical(Family::Raft, self.key(RaftItem::Snapshot), value);
+        }
         let entries = LogKey::between(self.shard, first, purged.index + 1);
         set.delete_range(Family::Log, entries);
     }

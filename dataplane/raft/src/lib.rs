@@ -15,6 +15,7 @@
 //! one is stopped. Records are stored only in the log. The state machine is a few integers that follow from the last
 //! entry.
 
+mod archived;
 mod bootstrap;
 mod catch_up;
 mod election;
@@ -40,6 +41,7 @@ mod replica;
 mod running;
 mod state_machine;
 mod stored_values;
+mod sync;
 mod tail_cache;
 mod throttle;
 mod transport;

@@ -7,17 +7,21 @@ use std::collections::VecDeque;
 
 use anabranch_domain::retention::arrival_after;
 use anabranch_domain::shard_state::{Applied, RecentAppends};
-use anabranch_domain::{InitialState, ShardCommand, ShardPhase, ShardState};
+use anabranch_domain::tiering::ColdRange;
+use anabranch_domain::{InitialState, ShardCommand, ShardPhase, ShardState, Timestamp};
 use anabranch_store::entry::{Entry, EntryKind, EntryPosition, Envelope, Position};
 
 use super::ShardSnapshot;
 use crate::membership::{Host, StoredMembership};
+use crate::trimming::Trim;
 use crate::types::{Vote, end_of};
 
 #[derive(Debug)]
 pub struct LogState {
     /// The last trimmed entry.
     pub purged: Option<Position>,
+    /// The trimmed entries that the bucket serves.
+    pub cold: Option<ColdRange>,
     /// The last entry of the log, or `purged` if the log is empty.
     pub last: Option<Position>,
     /// Where the next entry is placed: the ordinal, time, phase and epoch after the last entry.
@@ -76,6 +80,7 @@ impl LogState {
     fn empty(shard: ShardState) -> Self {
         Self {
             purged: None,
+            cold: None,
             last: None,
             entry_position: entry_position_of(&shard),
             applied: None,
@@ -114,6 +119,7 @@ impl LogState {
             last: snapshot.position,
             applied: snapshot.position,
             has_recent_appends: false,
+            cold: snapshot.cold,
             membership: snapshot.membership.clone(),
             ..Self::empty(shard)
         }
@@ -194,6 +200,7 @@ impl LogState {
         let installed = Self::of_snapshot(snapshot);
         self.shard = installed.shard;
         self.applied = installed.applied;
+        self.cold = installed.cold;
         self.membership = installed.membership;
         self.committed = self.committed.max(installed.applied);
         self.truncate(None);
@@ -202,8 +209,30 @@ impl LogState {
         }
     }
 
+    /// The cold range after the first entries of the log have left it.
+    pub(crate) fn cold_after(&self, trim: Trim) -> Option<ColdRange> {
+        let Trim::Offloaded { newest } = trim else {
+            return None;
+        };
+        let earlier = self.cold.unwrap_or(ColdRange {
+            start_index: self.first_index(),
+            expired_before: Timestamp::EPOCH,
+            newest,
+        });
+        Some(ColdRange {
+            newest: earlier.newest.max(newest),
+            ..earlier
+        })
+    }
+
+    /// Trims the log through `purged`.
+    pub(crate) fn trim(&mut self, purged: Position, trim: Trim) {
+        self.cold = self.cold_after(trim);
+        self.purge(purged);
+    }
+
     /// Drops the entries up to `purged`.
-    pub fn purge(&mut self, purged: Position) {
+    fn purge(&mut self, purged: Position) {
         while self
             .tail
             .front()
@@ -302,6 +331,7 @@ impl LogState {
                 Vec::new()
             },
             membership,
+            cold: self.cold,
         }
     }
 
@@ -315,13 +345,14 @@ impl LogState {
             epoch: self.shard.epoch,
             children: self.shard.children.clone(),
             membership: self.membership.clone(),
+            cold: self.cold,
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::{ShardUid, Timestamp};
+    use anabranch_domain::ShardUid;
     use anabranch_store::entry::EntryBuilder;
 
     use super::*;

@@ -1,4 +1,4 @@
-//! Repairs a log whose entries are damaged or missing on disk: it copies them from another replica.
+//! Repairs a log whose entries are damaged or missing on disk: it copies them from another replica, or from the bucket.
 //!
 //! **Invariant:** only entries that are committed on both replicas are copied. By Raft's log matching property, both
 //! copies are the same entry. A received entry must pass the same checksums as one on disk. A readable entry is never
@@ -13,6 +13,7 @@ use anabranch_domain::PodName;
 use anabranch_store::entry::Entry;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, LogError, WriteSet, commit};
+use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
 use crate::log_state::LogState;
@@ -39,12 +40,16 @@ pub enum RepairOutcome {
     NoEntry,
 }
 
+/// Finds a committed entry of a log in the bucket.
+type Archive = dyn Fn(Arc<Journal>, u64) -> BoxFuture<'static, Option<Entry>> + Send + Sync;
+
 /// Counts damaged entries since the process started.
 #[derive(Default)]
 pub struct Damage {
     found: AtomicU64,
     replaced: AtomicU64,
     on_replaced: OnceLock<Box<dyn Fn(LogKey) + Send + Sync>>,
+    archive: OnceLock<Box<Archive>>,
 }
 
 impl fmt::Debug for Damage {
@@ -57,6 +62,11 @@ impl Damage {
     /// Calls `listener` with each entry that was replaced. Only the first listener counts.
     pub fn on_replaced(&self, listener: impl Fn(LogKey) + Send + Sync + 'static) {
         self.on_replaced.get_or_init(|| Box::new(listener));
+    }
+
+    /// Sets the source of an entry that no other replica has. Only the first one counts.
+    pub fn set_archive(&self, archive: Box<Archive>) {
+        self.archive.get_or_init(|| archive);
     }
 
     /// The number of reads that found a damaged entry, and the number of replaced entries.
@@ -153,12 +163,19 @@ impl LogRepair {
             let hosts = hosts.filter_map(|(node, host)| Some((node, host.0.clone()?)));
             hosts.collect::<Vec<_>>()
         });
-        if let Some((entry, pod)) = self.fetch_from_any(&hosts.unwrap_or_default(), index).await {
+        let copy = self.fetch_from_any(&hosts.unwrap_or_default(), index).await;
+        let copy = match (copy, self.damage.archive.get()) {
+            (None, Some(archive)) => archive(self.journal.clone(), index)
+                .await
+                .map(|it| (it, None)),
+            (copy, _) => copy.map(|(entry, pod)| (entry, Some(pod))),
+        };
+        if let Some((entry, pod)) = copy {
             // If the entry was trimmed meanwhile, a copy would lie before the first entry of the log.
             if !self.is_committed(index) {
                 return Ok(RepairOutcome::NoEntry);
             }
-            self.replace(&entry, &damage, &pod).await?;
+            self.replace(&entry, &damage, pod.as_ref()).await?;
             return Ok(RepairOutcome::Replaced);
         }
         let shard = self.journal.shard();
@@ -221,7 +238,7 @@ impl LogRepair {
                 return Ok(RepairOutcome::Lost);
             };
             self.damage.found.fetch_add(1, Ordering::Relaxed);
-            self.replace(&entry, damage, &pod).await?;
+            self.replace(&entry, damage, Some(&pod)).await?;
         }
         Ok(RepairOutcome::Replaced)
     }
@@ -230,7 +247,7 @@ impl LogRepair {
         &self,
         entry: &Entry,
         damage: &LogError,
-        pod: &PodName,
+        pod: Option<&PodName>,
     ) -> Result<(), LogError> {
         let LogKey { shard, index } = entry.key();
         let mut set = WriteSet::new();
@@ -241,7 +258,11 @@ impl LogRepair {
         if let Some(listener) = self.damage.on_replaced.get() {
             listener(entry.key());
         }
-        tracing::warn!(%shard, index, %damage, %pod, "damaged log entry replaced by another replica's copy");
+        if let Some(pod) = pod {
+            tracing::warn!(%shard, index, %damage, %pod, "damaged log entry replaced by another replica's copy");
+        } else {
+            tracing::warn!(%shard, index, %damage, "damaged log entry replaced by the bucket's copy");
+        }
         Ok(())
     }
 

@@ -9,8 +9,12 @@
 //!               ‖ maybe of the membership ‖ membership length u16 ‖ membership ‖ child index u32 … ‖ crc
 //! ```
 //!
+//! A snapshot with a cold range has format 2: `2 ‖ start index u64 ‖ expired before u64 ‖ newest u64`, and then as format 1.
+//! An older release rejects it, and so does not take the records in the bucket for expired.
+//!
 //! The shard id is part of the checksum but not of the bytes, as in log entries.
 
+use anabranch_domain::tiering::ColdRange;
 use anabranch_domain::{InitialState, ShardId, ShardPhase, ShardUid, Timestamp};
 use anabranch_store::LogError;
 use anabranch_store::entry::Position;
@@ -21,6 +25,7 @@ use crate::membership::encoding::{decode_membership, encode_membership};
 use crate::types::Vote;
 
 const FORMAT: u8 = 1;
+const COLD_SNAPSHOT_FORMAT: u8 = 2;
 
 /// A stored value cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +34,7 @@ pub enum InvalidValue {
     Damaged { item: &'static str, shard: ShardUid },
     /// The checksum is right.
     #[error(
-        "the {item} of shard {shard} has format {found}, and this release reads format {FORMAT}: start the release that wrote it"
+        "the {item} of shard {shard} has format {found}, which this release does not read: start the release that wrote it"
     )]
     UnknownFormat {
         item: &'static str,
@@ -165,12 +170,19 @@ pub struct ShardSnapshot {
     /// The child shards, once the shard is closed.
     pub children: Vec<ShardId>,
     pub membership: StoredMembership,
+    /// The entries before the log that the bucket serves.
+    pub cold: Option<ColdRange>,
 }
 
 impl ShardSnapshot {
     /// The same bytes are stored on disk and sent to other replicas.
     pub fn encode(&self, shard: ShardUid) -> Vec<u8> {
-        let mut body = vec![FORMAT];
+        let mut body = vec![self.cold.map_or(FORMAT, |_| COLD_SNAPSHOT_FORMAT)];
+        if let Some(cold) = self.cold {
+            body.put_u64(cold.start_index);
+            body.put_u64(cold.expired_before.as_millis());
+            body.put_u64(cold.newest.as_millis());
+        }
         put_optional_position(&mut body, self.position);
         body.put_u64(self.next_ordinal);
         body.put_u64(self.last_arrival.as_millis());
@@ -189,11 +201,27 @@ impl ShardSnapshot {
     }
 
     pub fn decode(shard: ShardUid, bytes: &[u8]) -> Result<Self, InvalidValue> {
-        let body = verified_body("snapshot", shard, bytes)?;
-        Self::parse(body).ok_or(InvalidValue::Damaged {
+        let parsed = match verified_body("snapshot", shard, bytes) {
+            // The checksum is right.
+            Err(InvalidValue::UnknownFormat {
+                found: COLD_SNAPSHOT_FORMAT,
+                ..
+            }) => Self::parse_with_cold_range(&bytes[1..bytes.len() - 4]),
+            body => Self::parse(body?),
+        };
+        parsed.ok_or(InvalidValue::Damaged {
             item: "snapshot",
             shard,
         })
+    }
+
+    fn parse_with_cold_range(mut body: &[u8]) -> Option<Self> {
+        let cold = Some(ColdRange {
+            start_index: body.try_get_u64().ok()?,
+            expired_before: Timestamp::from_millis(body.try_get_u64().ok()?),
+            newest: Timestamp::from_millis(body.try_get_u64().ok()?),
+        });
+        Self::parse(body).map(|rest| Self { cold, ..rest })
     }
 
     fn parse(mut body: &[u8]) -> Option<Self> {
@@ -225,6 +253,7 @@ impl ShardSnapshot {
             epoch,
             children,
             membership,
+            cold: None,
         })
     }
 }
@@ -270,6 +299,7 @@ mod tests {
                 }),
                 members: voters,
             },
+            cold: None,
         }
     }
 
@@ -352,10 +382,27 @@ mod tests {
             decode_position("purged", SHARD, &newer).err(),
             unknown("purged")
         );
-        assert_eq!(
-            ShardSnapshot::decode(SHARD, &newer).err(),
-            unknown("snapshot")
-        );
+        assert!(matches!(
+            ShardSnapshot::decode(SHARD, &with_checksum(SHARD, vec![3, 0, 0])),
+            Err(InvalidValue::UnknownFormat {
+                item: "snapshot",
+                found: 3,
+                ..
+            })
+        ));
+    }
+
+    #[test]
+    fn a_snapshot_with_a_cold_range_has_its_golden_bytes_and_is_not_of_format_1() {
+        let cold = Some(ColdRange {
+            start_index: 2,
+            expired_before: Timestamp::from_millis(1_000),
+            newest: Timestamp::from_millis(1_200),
+        });
+        let snapshot = ShardSnapshot { cold, ..snapshot() };
+        let golden = unchanged("snapshot-cold", &snapshot.encode(SHARD));
+        assert_eq!(ShardSnapshot::decode(SHARD, &golden), Ok(snapshot));
+        assert!(verified_body("snapshot", SHARD, &golden).is_err());
     }
 
     #[test]

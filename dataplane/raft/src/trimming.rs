@@ -1,12 +1,26 @@
-//! Trims the front of a group's log.
+//! Trims the front of a group's log, and keeps track of the trimmed entries that the bucket still serves.
 
+use anabranch_domain::Timestamp;
 use anabranch_store::{LogError, WriteSet, commit};
 
 use crate::group_state::GroupState;
 use crate::replica::Replica;
 
+/// Why entries leave the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trim {
+    /// They have expired, and so have all before them.
+    Expired,
+    /// The bucket has them. `newest` is their latest arrival time.
+    Offloaded { newest: Timestamp },
+}
+
 /// Trims the log of `group` through entry `index`.
-pub(crate) async fn trim_through(group: &GroupState, index: u64) -> Result<(), LogError> {
+pub(crate) async fn trim_through(
+    group: &GroupState,
+    index: u64,
+    trim: Trim,
+) -> Result<(), LogError> {
     let _one_at_a_time = group.lifecycle_lock.lock().await;
     let journal = &group.journal;
     if journal.is_destroyed() {
@@ -16,15 +30,58 @@ pub(crate) async fn trim_through(group: &GroupState, index: u64) -> Result<(), L
         return Ok(());
     };
     let purged = envelope.position;
-    let Some(replica) = group.replica() else {
-        let mut set = WriteSet::new();
-        journal.add_purge(&mut set, purged);
-        commit(&**journal.store(), set).await?;
-        journal.with_mut(|state| state.purge(purged));
+    if group.replica().is_some() {
+        return write(group, |replica| replica.trim_through(purged, trim)).await;
+    }
+    // Without the state, the snapshot would not say that the bucket has the entries.
+    let visible = journal.visible().ok_or(LogError::Reloading)?;
+    if index < visible.start {
         return Ok(());
-    };
+    }
+    let mut set = WriteSet::new();
+    journal.add_purge(&mut set, purged, trim);
+    let purge = || journal.with_mut(|state| state.trim(purged, trim));
+    if trim == Trim::Expired {
+        commit(&**journal.store(), set).await?;
+        purge();
+    } else {
+        // Readers turn to the bucket before the entries are gone.
+        purge();
+        commit(&**journal.store(), set).await?;
+    }
+    Ok(())
+}
+
+/// Moves the trim horizon of the cold range to `before`, and stores it.
+pub(crate) async fn expire_cold(group: &GroupState, before: Timestamp) -> Result<(), LogError> {
+    let _one_at_a_time = group.lifecycle_lock.lock().await;
+    let journal = &group.journal;
+    if journal.is_destroyed() {
+        return Err(LogError::Destroyed);
+    }
+    if !journal.expire_cold(before) {
+        return Ok(());
+    }
+    if group.replica().is_some() {
+        let store = |replica: &mut Replica| {
+            replica.store_snapshot();
+            Ok(())
+        };
+        return write(group, store).await;
+    }
+    let mut set = WriteSet::new();
+    journal.add_snapshot(&mut set);
+    Ok(commit(&**journal.store(), set).await?)
+}
+
+/// Changes the running replica, and waits until the change is on disk. The caller holds the lifecycle lock.
+async fn write(
+    group: &GroupState,
+    change: impl FnOnce(&mut Replica) -> Result<(), LogError>,
+) -> Result<(), LogError> {
+    let replica = group.replica().ok_or(LogError::Reloading)?;
     let durable = replica.try_change(|replica| {
-        replica.trim_through(purged)?;
+        change(replica)?;
         Ok(replica.durable())
     })?;
     match durable.wait().await {

@@ -1,6 +1,7 @@
 //! Load measurements and settings of the shards that this process serves, for the autoscaler and for manifests.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use anabranch_domain::ShardUid;
 use anabranch_domain::load_meter::LoadReport;
@@ -23,4 +24,7 @@ pub trait ShardTuning: Send + Sync {
     /// Sets the shards with asynchronous durability: their appends are acknowledged before they are on stable storage.
     /// All other shards wait for the fsync.
     fn set_async_durability(&self, shards: HashSet<ShardUid>);
+
+    /// Sets how long shards keep the records that the bucket has. All other shards follow the default of the process.
+    fn set_local_retention(&self, retentions: HashMap<ShardUid, Duration>);
 }

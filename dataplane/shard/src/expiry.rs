@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anabranch_raft::Group;
 use anabranch_shard_api::{ReadError, ReadFrom, Resume};
+use anabranch_store::LogError;
 
 use crate::locate::locate;
 use crate::registry::Shared;
@@ -54,12 +55,23 @@ impl Expiry {
             return Ok(());
         };
         let horizon = shared.clock.horizon(retention);
-        let start = match locate(group.journal(), ReadFrom::Timestamp(horizon)).await {
+        let journal = group.journal();
+        journal.expire_cold(horizon);
+        let nothing = Resume {
+            log_index: 0,
+            ordinal: 0,
+        };
+        let located = locate(journal, ReadFrom::Timestamp(horizon)).await;
+        let start = match located {
+            // Readers of the cold range go by its horizon.
+            _ if journal
+                .with(|state| state.cold.is_some())
+                .ok_or(LogError::Reloading)? =>
+            {
+                nothing
+            }
             // Damage to an old entry must not fail the readers of newer ones.
-            Err(error) if error.is_damage() => Resume {
-                log_index: 0,
-                ordinal: 0,
-            },
+            Err(error) if error.is_damage() => nothing,
             located => located?,
         };
         let mut hidden = self.lock();

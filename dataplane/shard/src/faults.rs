@@ -196,6 +196,7 @@ impl ShardRegistry {
         let store = self.store().unwritable().map(|why| of_store(&why));
         let mut problems = Vec::from_iter(store);
         problems.extend(self.budget().problem());
+        problems.extend(self.tier().into_iter().flat_map(|it| it.problems(self)));
         // A copy, so that no lock of a shard is taken under this one.
         let mut latest = Vec::new();
         let state = self.faults().lock();

@@ -19,7 +19,7 @@ use anabranch_shard_api::{
 };
 use anabranch_store::LogError;
 
-use super::{ControlError, Tail, Trimmed, locate, read, trim};
+use super::{ControlError, Tail, Trimmed, locate, tier, trim};
 use crate::actor::{Actor, Context};
 use crate::admission::{Budget, Permit};
 use crate::batcher::fits;
@@ -28,6 +28,7 @@ use crate::event::{Action, Control, Event, QueuedAppend};
 use crate::expiry::Expiry;
 use crate::registry::{Shared, in_background};
 use crate::reply::Reply;
+use crate::tier::SlowRead;
 
 pub struct ShardHandle {
     group: Arc<Group>,
@@ -181,12 +182,20 @@ impl ShardHandle {
     ///
     /// Damaged entries are replaced with another replica's copy, if there is one.
     pub async fn read(&self, from: ReadFrom, limits: ReadLimits) -> Result<ReadBatch, ReadError> {
+        self.read_with(from, limits, SlowRead::Wait).await
+    }
+
+    pub(crate) async fn read_with(
+        &self,
+        from: ReadFrom,
+        limits: ReadLimits,
+        if_slow: SlowRead,
+    ) -> Result<ReadBatch, ReadError> {
         let resume = self.locate(from).await?;
         let (limits, _running) = self.shared.budget.share_read(limits);
-        let (journal, keys) = (self.group.journal(), self.shared.keys());
         let mut attempts = RepairAttempts::default();
         loop {
-            match read::read(journal, &keys, resume, limits).await {
+            match tier::read(&self.shared, self.journal(), resume, limits, if_slow).await {
                 Err(ReadError::Log(error))
                     if self
                         .group
@@ -203,7 +212,7 @@ impl ShardHandle {
         self.load().await?;
         let mut attempts = RepairAttempts::default();
         loop {
-            match locate::locate(self.group.journal(), from).await {
+            match tier::locate(&self.shared, self.journal(), from).await {
                 Err(ReadError::Log(error))
                     if self
                         .group
@@ -227,7 +236,7 @@ impl ShardHandle {
     /// Counts the records from `next_ordinal` on that are not trimmed.
     pub async fn unread(&self, next_ordinal: u64) -> Result<Unread, ReadError> {
         self.load().await?;
-        locate::unread(self.group.journal(), next_ordinal).await
+        tier::unread(&self.shared, self.journal(), next_ordinal).await
     }
 
     /// The first use of a shard loads its state from disk.
@@ -277,12 +286,18 @@ impl ShardHandle {
     /// Whether a record is left that is not trimmed.
     pub async fn has_records(&self) -> Result<bool, ReadError> {
         self.load().await?;
-        locate::has_records(self.group.journal()).await
+        // In this order, because entries move from the log to the cold range.
+        let is_local = locate::has_records(self.group.journal()).await?;
+        let is_cold = self.journal().with(|state| state.cold.is_some());
+        Ok(is_local || is_cold.ok_or(LogError::Reloading)?)
     }
 
     /// Trims log entries whose records arrived before `before`, and looks at about `reads_max` of them.
     pub async fn trim(&self, before: Timestamp, reads_max: u64) -> Result<Trimmed, ReadError> {
         self.load().await?;
+        if before < Timestamp::MAX && self.expire_cold(before).await? {
+            return Ok(Trimmed::default());
+        }
         let horizon = trim::Horizon {
             before,
             hidden_end: self.expiry.hidden_end(),
@@ -290,6 +305,24 @@ impl ShardHandle {
             is_age: before < Timestamp::MAX && self.shared.retention(self.uid()).is_some(),
         };
         trim::trim(&self.group, horizon, reads_max).await
+    }
+
+    /// Moves the trim horizon of the records in the bucket. Returns whether some have not expired, and so no local one has.
+    async fn expire_cold(&self, before: Timestamp) -> Result<bool, LogError> {
+        if self.journal().cold_range().is_some() {
+            self.group.expire_cold(before).await?;
+        }
+        // After a time from a wrong clock, the local entries decide.
+        let is_left = self.journal().with(|state| {
+            state
+                .cold
+                .is_some_and(|it| it.newest <= state.shard.last_arrival)
+        });
+        is_left.ok_or(LogError::Reloading)
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.shared
     }
 
     pub async fn load(&self) -> Result<(), LogError> {

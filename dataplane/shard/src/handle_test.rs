@@ -59,7 +59,7 @@ impl World {
         self.clock.0.fetch_add(ms, Ordering::Relaxed);
     }
 
-    fn set_ms(&self, ms: u64) {
+    pub(crate) fn set_ms(&self, ms: u64) {
         self.clock.0.store(ms, Ordering::Relaxed);
     }
 }

@@ -5,12 +5,13 @@
 //!
 //! ```text
 //!  append ─► admission ─► Actor: queue ─► Batcher ─► Group ─► … ─► Actor: reply
-//!  read   ─► locate ─► tail in memory | log on disk ─► ReadBatch
+//!  read   ─► locate ─► tail in memory | log on disk | bucket ─► ReadBatch
 //! ```
 
 mod actor;
 mod admission;
 mod backoff;
+mod backup_tail;
 mod batch_window;
 mod batcher;
 mod call_lookups;
@@ -46,6 +47,7 @@ mod state_host;
 mod store_metrics;
 mod tail;
 mod throttles;
+mod tier;
 mod trim;
 mod tuning;
 
@@ -87,6 +89,7 @@ mod serving_test;
 #[cfg(test)]
 mod slots_test;
 
+pub use backup_tail::upload_tail;
 pub use catalog_copy::CatalogCopy;
 pub use error::ControlError;
 pub use handle::ShardHandle;
@@ -104,4 +107,5 @@ pub use state_host::StateHost;
 pub use store_metrics::StoreMetrics;
 pub use tail::Tail;
 pub use throttles::Throttles;
+pub use tier::{BucketMismatch, Round, Tier, TierSettings, TierTarget};
 pub use trim::Trimmed;

@@ -21,6 +21,7 @@ use crate::load_histories::LoadHistories;
 use crate::metrics::{Role, ShardMetrics};
 use crate::slots::{Slot, Slots};
 use crate::throttles::Throttles;
+use crate::tier::SlowRead;
 
 pub struct ServedShards {
     pub registry: Arc<ShardRegistry>,
@@ -79,7 +80,13 @@ impl ServedShards {
             self.admit_poll(&slot, from)?;
         }
         let start = handle.locate(from).await?;
-        let mut batch = handle.read(ReadFrom::Resume(start), limits).await?;
+        let if_slow = match reader {
+            Reader::Polling | Reader::FanOut => SlowRead::Poll,
+            Reader::Search => SlowRead::Wait,
+        };
+        let mut batch = handle
+            .read_with(ReadFrom::Resume(start), limits, if_slow)
+            .await?;
         if reader == Reader::Polling {
             batch = self.registry.unless_withheld(shard_ref.uid, start, batch);
         }

@@ -1,6 +1,6 @@
 use std::collections::{HashMap, HashSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, Weak};
 use std::time::Duration;
 
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
@@ -17,7 +17,7 @@ use anabranch_store::entry::{Close, KeyRing};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store};
 
-use super::{ShardHandle, ShardLimits};
+use super::{ShardHandle, ShardLimits, Tier};
 use crate::batch_window::BatchWindow;
 use crate::faults::Faults;
 use crate::pod_budget::PodBudget;
@@ -29,6 +29,9 @@ pub struct Shared {
     pub budget: Arc<PodBudget>,
     pub store: Arc<dyn Store>,
     pub faults: Arc<Faults>,
+    pub tier: OnceLock<Arc<Tier>>,
+    /// Shared by moves to the bucket. A trim that counts entries from the start of a log excludes them.
+    pub offloads: tokio::sync::RwLock<()>,
     /// The retention period of each shard that expires by age.
     retentions: RwLock<HashMap<ShardUid, Duration>>,
     pub(crate) batch_window: Arc<BatchWindow>,
@@ -181,6 +184,8 @@ impl ShardRegistry {
             store: store.clone(),
             clock,
             faults: Faults::new(store.clone(), &settings.damage),
+            tier: OnceLock::new(),
+            offloads: tokio::sync::RwLock::default(),
             retentions: RwLock::default(),
             keys: RwLock::new(Arc::new(keys)),
             running_groups: Mutex::default(),
@@ -336,7 +341,7 @@ impl ShardRegistry {
     }
 
     /// Returns the shard if it is in the disk's manifest or was used before.
-    fn known(&self, uid: ShardUid) -> Option<Arc<ShardHandle>> {
+    pub(crate) fn known(&self, uid: ShardUid) -> Option<Arc<ShardHandle>> {
         if let Some(shard) = self.get(uid) {
             return Some(shard);
         }
@@ -512,6 +517,10 @@ impl ShardRegistry {
 
     pub fn store(&self) -> &Arc<dyn Store> {
         &self.store
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.shared
     }
 
     pub(crate) fn keys(&self) -> Arc<KeyRing> {

@@ -77,6 +77,7 @@ impl Sweeper {
             else {
                 continue;
             };
+            let _start_is_fixed = self.registry.shared().offloads.write().await;
             let first = shard.journal().visible().map_or(end_index, |it| it.start);
             if first >= end_index {
                 continue;

@@ -1,6 +1,7 @@
 //! Implements [`ShardTuning`] for the shards of this process.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use anabranch_domain::ShardUid;
 use anabranch_domain::load_meter::LoadReport;
@@ -33,5 +34,9 @@ impl ShardTuning for ServedShards {
 
     fn set_async_durability(&self, shards: HashSet<ShardUid>) {
         self.registry.set_async_durability(shards);
+    }
+
+    fn set_local_retention(&self, retentions: HashMap<ShardUid, Duration>) {
+        self.registry.set_local_retentions(retentions);
     }
 }

@@ -4,12 +4,15 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anabranch_bucket::BucketArgs;
 use anabranch_client::command::{Failure, Outcome, parse_bytes, parse_duration};
+use anabranch_domain::tiering::LOCAL_RETENTION_MIN;
 use anabranch_process::{LogFormat, LogOptions};
 use clap::builder::BoolishValueParser;
 use clap::{ArgMatches, Args};
 use tokio::runtime::{Builder, Runtime};
 
+use crate::cli::backup::ServerBackupArgs;
 use crate::cli::limit_args::LimitArgs;
 use crate::cli::memory_args::MemoryArgs;
 use crate::cli::server_units::{
@@ -42,6 +45,8 @@ pub(super) struct StandaloneArgs {
     listeners: ListenerArgs,
     #[command(flatten)]
     storage: StorageArgs,
+    #[command(flatten)]
+    backup: ServerBackupArgs,
     #[command(flatten)]
     access: AccessArgs,
     #[command(flatten)]
@@ -184,6 +189,16 @@ pub(super) struct StorageArgs {
     /// Pause between two complete checks for disk corruption
     #[arg(long, value_name = "TIME", env = "ANABRANCH_SCRUB_INTERVAL", default_value = "24h", value_parser = parse_duration)]
     scrub_interval: Duration,
+
+    #[command(flatten)]
+    bucket: BucketArgs,
+
+    /// How long records stay on the disk if the bucket has them too. At least 1m. On a disk that is 70 % full, they stay for 1m
+    #[arg(
+        long, value_name = "TIME", env = "ANABRANCH_LOCAL_RETENTION", default_value = "24h", value_parser = parse_duration,
+        help_heading = "Object store"
+    )]
+    local_retention: Duration,
 }
 
 #[derive(Debug, Args)]
@@ -423,6 +438,7 @@ impl StandaloneArgs {
                 .storage
                 .for_single_server()
                 .into_options(self.memory.budget())?,
+            backup: self.backup.into_settings(),
             log: self.process.log(),
             shutdown_grace: self.process.shutdown_grace,
             worker_threads: self.process.worker_threads,
@@ -524,7 +540,14 @@ impl StorageArgs {
                 minimum >> 20
             )));
         }
+        if self.local_retention < LOCAL_RETENTION_MIN {
+            return Err(Failure::usage(
+                "--local-retention must be at least 1m".to_owned(),
+            ));
+        }
         Ok(StorageOptions {
+            bucket: self.bucket,
+            local_retention: self.local_retention,
             memory,
             tail_cache_bytes: self.tail_cache_bytes,
             block_cache_bytes: self.block_cache_bytes,

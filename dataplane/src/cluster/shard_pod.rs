@@ -36,6 +36,7 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use super::ShardOptions;
+use super::backup::BackupServer;
 use super::catalog_copy::{copy_catalog, trim_orphaned_logs};
 use super::catch_up::Readiness;
 use crate::closed_store::{ClosedStore, Owner};
@@ -45,6 +46,7 @@ use crate::standalone::clock::ClockKeeper;
 use crate::standalone::limits::limits;
 use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, admin, bind, liveness};
 use crate::standalone::{retention, scrubbing};
+use crate::tiering;
 
 /// Timeouts of the admin listener.
 const ADMIN_TIMEOUTS: ClientTimeouts = ClientTimeouts {
@@ -60,6 +62,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let store_metrics = StoreMetrics::register(&registry)?;
     // Up to the opening, a start that fails leaves the directory as it was.
     let keys = Arc::new(super::key_file(options.encryption_keys.as_deref())?);
+    let bucket = options.storage.bucket.open()?;
     let (stop_requests, stop_background) = (CancellationToken::new(), CancellationToken::new());
     let tasks = TaskTracker::new();
     let validity = CertificateMetrics::register(&registry)?;
@@ -90,7 +93,12 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
-    let mut pages = admin(Arc::clone(&store), shards, store_metrics.clone(), registry);
+    let mut pages = admin(
+        Arc::clone(&store),
+        shards,
+        store_metrics.clone(),
+        registry.clone(),
+    );
     let readiness = Readiness::guard(&mut pages);
     let pages = pages.service_with_liveness(AdminPages::new(), liveness(Arc::clone(&store)));
     if let Some(address) = options.admin_listen {
@@ -110,8 +118,16 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
         shutdown: stop_requests.clone(),
     };
     service.register_shards().map_err(anyhow::Error::msg)?;
+    let stored = served.registry.registered();
+    tiering::connect(
+        &served.registry,
+        bucket,
+        &stored,
+        (&options.storage, &registry),
+    )
+    .await?;
+    let backup = BackupServer::start(&options, &service, (&tasks, &stop_background)).await?;
     let registry = Arc::clone(&served.registry);
-    let stored = registry.registered();
     keeper.resume(&registry, &stored).await;
     let recalled = registry.recall_faults(&stored).await;
     recalled.context("read the list of damaged entries")?;
@@ -136,6 +152,7 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let serving = grpc::server()
         .add_service(service.into_service())
         .add_service(replicas.into_service())
+        .add_service(backup)
         .serve_with_incoming_shutdown(incoming(listener, tls, connections), ending);
     let serving = tokio::spawn(serving);
     info!(listen = %listening, pod = %options.pod, "ready");
@@ -293,6 +310,7 @@ async fn apply_shard_settings(
             served
                 .registry
                 .set_async_durability(catalog.shards_with_async_durability());
+            served.set_local_retention(catalog.local_retentions());
             tokio::time::sleep(SETTINGS_INTERVAL_MIN).await;
         }
     };
@@ -367,6 +385,10 @@ async fn start_background_tasks(
         store_metrics.clone(),
         options.storage.retention_interval,
     )));
+    let (is_ours, shards) = (Arc::clone(manifest), Arc::clone(&served.registry));
+    let tiering =
+        tiering::tier_periodically(Arc::clone(&catalog) as _, shards, move |it| is_ours.has(it));
+    tasks.spawn(ends.clone().run_until_cancelled_owned(tiering));
     let is_ours = Arc::clone(manifest);
     tasks.spawn(retention::trim_periodically(
         catalog as Arc<dyn Catalog>,

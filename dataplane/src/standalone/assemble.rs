@@ -27,8 +27,9 @@ use super::clock::ClockKeeper;
 pub(crate) use super::migrating::open_and_answer_probes;
 use super::{StandaloneOptions, limits};
 use crate::closed_store::{ClosedStore, Owner};
-use crate::preflight;
+use crate::restore::drill;
 use crate::standalone::options::StorageOptions;
+use crate::{preflight, tiering};
 
 /// How long a put waits for a reshard. Longer than any reshard takes, and shorter than the read timeout of every SDK.
 pub(crate) const PUT_TIME_LIMIT: Duration = Duration::from_secs(10);
@@ -61,6 +62,7 @@ pub(super) async fn assemble(
     // Up to the opening, a start that fails leaves the directory as it was.
     let closed =
         ClosedStore::inspect(directory, storage, &store_metrics, Owner::SingleServer).await?;
+    storage.bucket.open()?;
     preflight::check_standalone(options, account.id, manifests).await?;
     LocalCatalog::open(closed.catalog(), Arc::new(SystemClock), account, limits)?;
     let (closed, found_keys) = read_keys(options, closed).await?;
@@ -124,6 +126,9 @@ pub(super) async fn assemble_on(
     );
     shards.budget().register(&registry)?;
     let stored = stored_shards(&catalog.snapshot());
+    let bucket = storage.bucket.open()?;
+    let bucket = bucket.map(|it| drill::view(it, directory)).transpose()?;
+    tiering::connect(&shards, bucket, &stored, (storage, &registry)).await?;
     keeper.resume(&shards, &stored).await;
     let recalled = shards.recall_faults(&stored).await;
     recalled.context("read the list of damaged entries")?;

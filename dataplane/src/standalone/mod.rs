@@ -5,6 +5,7 @@
 
 pub(crate) mod admin_key;
 pub(crate) mod assemble;
+pub(crate) mod backup;
 pub(crate) mod clock;
 pub(crate) mod limits;
 mod migrating;
@@ -22,15 +23,19 @@ pub(crate) mod web_identity;
 
 use std::pin::pin;
 
+pub use crate::tiering::tier_targets;
 use anabranch_catalog::manifests;
 use anabranch_crds::Manifests;
 use anabranch_process::{logging, stop_signal};
 use anyhow::Context;
+use futures_util::future::OptionFuture;
 pub use options::StandaloneOptions;
+pub(crate) use options::StorageOptions;
 pub use retention::trim_periodically;
 use tracing::{info, warn};
 
-use crate::restore::{self, Marker};
+use self::backup::ServerBackup;
+use crate::restore::{self, Marker, drill};
 
 /// Runs a standalone server until SIGTERM or ^C.
 pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
@@ -39,7 +44,7 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
     anabranch_store::failpoints::arm_from_environment()?;
     // One listener for the whole run, so that no signal is missed. Process 1 of a container ignores a signal without one.
     let mut signal = pin!(stop_signal());
-    let (components, server) = tokio::select! {
+    let (components, server, backup) = tokio::select! {
         biased;
         signal = &mut signal => {
             info!(signal = signal?, "stopping before the start is complete");
@@ -47,22 +52,34 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
         }
         started = Box::pin(start(&options)) => started?,
     };
-    let signal = signal.await?;
+    let grace = options.shutdown_grace;
+    let signal = tokio::select! {
+        signal = signal => signal?,
+        Some(error) = OptionFuture::from(backup.as_ref().map(ServerBackup::run)) => {
+            server.stop(&components, None, grace).await;
+            return Err(error);
+        }
+    };
     info!(signal, "stopping");
-    server.stop(&components, options.shutdown_grace).await;
+    server.stop(&components, backup.as_ref(), grace).await;
     info!("stopped");
     Ok(())
 }
 
 async fn start(
     options: &StandaloneOptions,
-) -> anyhow::Result<(assemble::Components, serve::RunningServer)> {
+) -> anyhow::Result<(
+    assemble::Components,
+    serve::RunningServer,
+    Option<ServerBackup>,
+)> {
     // Before the store is opened: a migration cannot be undone.
     let manifests = options.manifests.as_deref().map(Manifests::read);
     let manifests = manifests.transpose().context("read the manifests")?;
     Marker::read(&options.data_dir)?;
     let components = assemble::assemble(options, manifests.as_ref()).await;
     let components = components.context("start")?;
+    let backup = ServerBackup::open(options, &components).await?;
     // Read again, now that the directory is locked.
     if let Some(marker) = Marker::read(&options.data_dir)? {
         let completed = restore::complete(marker, &options.data_dir, &components).await;
@@ -77,7 +94,9 @@ async fn start(
     if let Some(manifests) = &manifests {
         apply_manifests(manifests, &components).await?;
     }
-    server.run_pipes(options, &components).await?;
+    if !drill::is_drill(&options.data_dir) {
+        server.run_pipes(options, &components).await?;
+    }
     let desired_streams = manifests.unwrap_or_default().streams;
     if options.autoscaling {
         server.autoscale(options, &components, desired_streams.clone())?;
@@ -86,7 +105,7 @@ async fn start(
         server.apply_shard_settings(&components, desired_streams);
     }
     server.log_ready(options);
-    Ok((components, server))
+    Ok((components, server, backup))
 }
 
 /// Creates and updates the streams of the manifests.

@@ -7,9 +7,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anabranch_bucket::BucketArgs;
 use anabranch_process::LogOptions;
 use anabranch_store_rocksdb::RocksOptions;
 
+use super::backup::BackupSettings;
 use super::web_identity::WebIdentityOptions;
 pub(crate) use crate::memory_budget::MemoryBudget;
 
@@ -47,6 +49,7 @@ pub struct StandaloneOptions {
     pub limits: LimitOptions,
     pub bounds: BoundOptions,
     pub storage: StorageOptions,
+    pub backup: BackupSettings,
     pub log: LogOptions,
     /// How long a stop waits for requests in flight.
     pub shutdown_grace: Duration,
@@ -203,6 +206,9 @@ pub struct StorageOptions {
     /// Whether the system clock is known to be right at this start.
     pub trusts_clock: bool,
     pub scrub: ScrubOptions,
+    pub bucket: BucketArgs,
+    /// How long records that the bucket has stay on the volume.
+    pub local_retention: Duration,
 }
 
 /// The periodic check of all logs for disk corruption.

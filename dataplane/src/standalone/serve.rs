@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
+use super::backup::ServerBackup;
 use super::pipe_runner::PipeRunner;
 use super::{StandaloneOptions, admin_key, retention, scrubbing, series_gc};
 use crate::cluster::pipe_metrics;
@@ -160,6 +161,16 @@ impl RunningServer {
             options.storage.retention_interval,
             self.stop_background.clone(),
         ));
+        let (catalog, shards) = (
+            Arc::clone(&services.catalog),
+            Arc::clone(&components.served.registry),
+        );
+        let tiering = crate::tiering::tier_periodically(catalog, shards, |_| true);
+        self.tasks.spawn(
+            self.stop_background
+                .clone()
+                .run_until_cancelled_owned(tiering),
+        );
         let expiring = anabranch_shard::expire_tokens(Arc::clone(&components.served.registry));
         let stop = self.stop_background.clone();
         self.tasks.spawn(stop.run_until_cancelled_owned(expiring));
@@ -346,7 +357,12 @@ impl RunningServer {
     }
 
     /// Stops accepting requests, finishes those in flight, then stops the background tasks and the shards.
-    pub(super) async fn stop(self, components: &Components, grace: Duration) {
+    pub(super) async fn stop(
+        self,
+        components: &Components,
+        backup: Option<&ServerBackup>,
+        grace: Duration,
+    ) {
         self.stop_pipes.cancel();
         self.pipe_tasks.close();
         // They store their positions and release their leases with requests.
@@ -365,6 +381,9 @@ impl RunningServer {
             warn!(
                 "background tasks did not finish within the grace period; they continue after the next start"
             );
+        }
+        if let Some(backup) = backup {
+            backup.finish(grace).await;
         }
         components.served.registry.stop().await;
     }

@@ -1,4 +1,4 @@
-//! Applies the shard limits and the durability setting of manifests to all shards of their streams.
+//! Applies the shard limits, the durability and the local retention of manifests to all shards of their streams.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -24,11 +24,15 @@ pub async fn apply_shard_settings(
             .iter()
             .filter_map(|desired| Some((desired, snapshot.stream(&desired.stream_name)?)));
         let (mut limits, mut async_durability) = (HashMap::new(), HashSet::new());
+        let mut local_retentions = HashMap::new();
         for (desired, stream) in existing {
             let uids = || stream.shards.values().map(|shard| shard.uid);
             if desired.shard_limits != RequestedLimits::default() {
                 let own = effective_limits(desired.shard_limits, shards.default_limits());
                 limits.extend(uids().map(|shard| (shard, own)));
+            }
+            if let Some(retention) = desired.local_retention {
+                local_retentions.extend(uids().map(|shard| (shard, retention)));
             }
             if desired.durability == Durability::Memory {
                 async_durability.extend(uids());
@@ -36,6 +40,7 @@ pub async fn apply_shard_settings(
         }
         shards.set_limits(limits);
         shards.set_async_durability(async_durability);
+        shards.set_local_retention(local_retentions);
         if versions.changed().await.is_err() {
             return;
         }

@@ -80,6 +80,7 @@ pub(crate) async fn force_leader(
             position: Some(first),
             members: membership,
         },
+        cold: journal.cold_range(),
     };
     let vote = Vote::new_committed(first.term, own.node);
     for (item, bytes) in [

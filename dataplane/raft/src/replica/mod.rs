@@ -37,6 +37,7 @@ use crate::membership::encoding::membership_in;
 use crate::pod_loop::Round;
 use crate::proposal_responder::ProposalResponder;
 use crate::stored_values::{encode_position, encode_vote};
+use crate::trimming::Trim;
 use crate::types::{LeaderId, Vote, end_of};
 use crate::{GroupSettings, Journal, Outcome, Peers, state_machine};
 
@@ -310,14 +311,19 @@ impl Replica {
     }
 
     /// Trims the log through `purged`, an applied entry. A follower that lacks it gets a snapshot.
-    pub(crate) fn trim_through(&mut self, purged: Position) -> Result<(), LogError> {
+    pub(crate) fn trim_through(&mut self, purged: Position, trim: Trim) -> Result<(), LogError> {
         if purged.index >= self.log().start {
             let journal = &self.journal;
-            journal.add_purge(self.writes.synced(journal), purged);
-            self.state(|state| state.purge(purged))?;
+            journal.add_purge(self.writes.synced(journal), purged, trim);
+            self.state(|state| state.trim(purged, trim))?;
             self.raft.mut_store().trim(purged);
         }
         Ok(())
+    }
+
+    pub(crate) fn store_snapshot(&mut self) {
+        let journal = &self.journal;
+        journal.add_snapshot(self.writes.synced(journal));
     }
 
     /// Takes the result of the write `number`.

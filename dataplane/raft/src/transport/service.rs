@@ -177,6 +177,10 @@ async fn rare_answer(group: &Group, shard: ShardUid, call: Call) -> Result<Answe
             let entry = group.repair().committed_entry(request.index).await?;
             Ok(Answer::Entry(entry))
         }
+        Call::SyncLog(request) => {
+            let synced = crate::sync::here(group.journal(), request.end_index).await;
+            synced.map(|()| Answer::Synced(pb::Synced {})).map_err(text)
+        }
         Call::AppendEntries(_) | Call::Ping(_) => Err("unexpected request".to_owned()),
     }
 }

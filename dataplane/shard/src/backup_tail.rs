@@ -1,0 +1,106 @@
+//! Uploads the committed entries that no chunk has yet, for a restore point.
+
+use std::sync::Arc;
+
+use anabranch_backup::TailWriter;
+use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::{ShardUid, with_causes};
+use anabranch_shard_api::ReadError;
+use futures_util::stream::{self, StreamExt as _};
+
+use crate::{ShardHandle, ShardRegistry};
+
+/// Shards whose ends are confirmed at a time. Their messages to a peer are combined.
+const CONCURRENT_ENDS: usize = 256;
+const READ_BYTES: usize = 4 << 20;
+/// A shard with more outside of chunks is behind with them. Its history does not belong into tails.
+const SHARD_BYTES_MAX: usize = 128 << 20;
+
+/// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
+pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
+    let Some(tier) = registry.tier() else {
+        let fail = |(uid, _): &(ShardUid, u64)| (*uid, Err(format!("{pod} has no bucket")));
+        return request.shards.iter().map(fail).collect();
+    };
+    let confirmations: Vec<_> = (request.shards.iter())
+        .map(|&(uid, backed_up)| async move { (uid, confirm(registry, uid, backed_up).await) })
+        .collect();
+    let confirmed: Vec<_> = stream::iter(confirmations)
+        .buffered(CONCURRENT_ENDS)
+        .collect()
+        .await;
+    let mut writer = TailWriter::new(tier.bucket(), request, pod);
+    let mut report = TailReport::new();
+    for (uid, confirmed) in confirmed {
+        let end = match confirmed {
+            Ok((shard, from, end)) => add_entries(&shard, from, end, &mut writer).await,
+            Err(error) => Err(error),
+        };
+        report.push((uid, end));
+    }
+    let mut failed = writer.finish().await;
+    let with_upload = |(uid, end)| (uid, failed.remove(&uid).map_or(end, Err));
+    report.into_iter().map(with_upload).collect()
+}
+
+fn text(error: &ReadError) -> String {
+    with_causes(error)
+}
+
+/// The shard, the index below which the bucket has its entries, and its end.
+async fn confirm(
+    registry: &ShardRegistry,
+    uid: ShardUid,
+    backed_up: u64,
+) -> Result<(Arc<ShardHandle>, u64, ShardEnd), String> {
+    let shard = registry.known(uid).ok_or("the pod has no replica of it")?;
+    let mut end = shard.committed_end().await.map_err(|it| text(&it))?;
+    let mut from = backed_up.max(end.start_index);
+    if from < end.end_index {
+        let chunked_end = shard.chunked_end().await.map_err(|it| text(&it))?;
+        if chunked_end > from {
+            // It also passes entries that have just expired without a chunk. The start must pass them too.
+            end = shard.committed_end().await.map_err(|it| text(&it))?;
+            from = chunked_end.max(end.start_index);
+        }
+    }
+    Ok((shard, from.min(end.end_index), end))
+}
+
+/// Entries after the last record wait for the next one, as they do for a chunk. So the end that is returned leaves them out.
+async fn add_entries(
+    shard: &ShardHandle,
+    from: u64,
+    end: ShardEnd,
+    writer: &mut TailWriter<'_>,
+) -> Result<ShardEnd, String> {
+    let (mut next, mut end_index, mut bytes) = (from, from, 0);
+    let mut without_records = Vec::new();
+    while next < end.end_index {
+        let reading = shard.entries(next..end.end_index, READ_BYTES);
+        let entries = reading.await.map_err(|it| text(&it))?;
+        if entries
+            .first()
+            .is_none_or(|first| first.key().index != next)
+        {
+            // Also after a trim in this moment, which the next round knows.
+            return Err(format!("neither its log nor a chunk has the entry {next}"));
+        }
+        for entry in entries {
+            (next, bytes) = (next + 1, bytes + entry.payload().len());
+            let has_records = entry.envelope().record_count > 0;
+            without_records.push(entry);
+            if has_records {
+                end_index = next;
+                for entry in without_records.drain(..) {
+                    writer.push(entry).await;
+                }
+            }
+        }
+        if bytes > SHARD_BYTES_MAX {
+            return Err("the upload of its chunks is behind".to_owned());
+        }
+    }
+    Ok(ShardEnd { end_index, ..end })
+}

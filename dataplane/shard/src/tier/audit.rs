@@ -1,0 +1,220 @@
+//! Checks that the bucket still has the cold ranges: when the process starts with another bucket, and once a day.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_bucket::BucketError;
+use anabranch_domain::tiering::covered_end;
+use anabranch_domain::{InitialState, ShardUid, Timestamp};
+use anabranch_raft::Journal;
+use anabranch_store::keys::CatalogKey;
+use anabranch_store::{Family, LogError, StoreError, WriteSet, commit};
+
+use super::cold::{Boundary, Cold, missing};
+use super::{Tier, TierError};
+use crate::ShardRegistry;
+
+/// The location of the bucket that the volume last used, as text.
+const BUCKET_KEY: &str = "object-store";
+/// In place of a location, until the first start after a restore.
+const RESTORED_FROM: &str = "of the restore";
+const PAGE: usize = 1_000;
+/// Each listing costs money. Only readers and the deletion of expired chunks need the start of a range.
+const EXPIRY_INTERVAL: Duration = Duration::from_hours(6);
+const AUDIT_INTERVAL: Duration = Duration::from_hours(24);
+
+/// Why a process must not start with its bucket, or without one.
+#[derive(Debug, thiserror::Error)]
+pub enum BucketMismatch {
+    #[error(
+        "only the bucket {0} has some records of this volume: start with --object-store. To do without a bucket, first wait until they have expired, or delete their streams"
+    )]
+    NoBucket(String),
+    #[error(
+        "only the bucket {earlier} has some records of this volume, and {now} cannot replace it: {cause}. Start with the earlier bucket, or copy all its objects"
+    )]
+    OtherBucket {
+        earlier: String,
+        now: String,
+        cause: String,
+    },
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// When the checks of a shard last ran.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Audit {
+    /// The trim horizon at the last scan for expired chunks.
+    expired_before: Timestamp,
+    finished_at: Option<Timestamp>,
+    /// Where the running audit continues.
+    next_index: Option<u64>,
+}
+
+impl Tier {
+    /// Takes the next step of the checks that are due.
+    pub(super) async fn audit(
+        &self,
+        journal: &Arc<Journal>,
+        (now, is_leader): (Timestamp, bool),
+        audit: &mut Audit,
+    ) -> Result<(), TierError> {
+        let Some(range) = journal.cold_range() else {
+            return Ok(());
+        };
+        let finished_at = *audit.finished_at.get_or_insert(now);
+        let is_audit_due = is_leader && finished_at.plus(AUDIT_INTERVAL) <= now;
+        if is_audit_due {
+            audit.next_index = match self
+                .check_listing(journal, audit.next_index.unwrap_or(0))
+                .await?
+            {
+                Listing::ContinuesAt(index) => Some(index),
+                Listing::Complete => None,
+                Listing::Lacks(index) => {
+                    self.note_unreadable(journal.shard(), index, &missing(journal.shard(), index));
+                    None
+                }
+            };
+            if audit.next_index.is_none() {
+                audit.finished_at = Some(now);
+            }
+        } else if audit.expired_before.plus(EXPIRY_INTERVAL) <= range.expired_before {
+            self.pass_expired(journal).await?;
+            audit.expired_before = range.expired_before;
+        }
+        Ok(())
+    }
+
+    async fn pass_expired(&self, journal: &Arc<Journal>) -> Result<Option<Boundary>, TierError> {
+        if let Some(boundary) = Boundary::of(journal).await? {
+            let cold = Cold {
+                tier: self,
+                journal,
+                boundary,
+            };
+            cold.pass_expired_chunks().await?;
+        }
+        Ok(Boundary::of(journal).await?)
+    }
+
+    /// Checks one listing of the cold range, from `index` or from its start.
+    async fn check_listing(
+        &self,
+        journal: &Arc<Journal>,
+        index: u64,
+    ) -> Result<Listing, TierError> {
+        let Some(Boundary { range, local, .. }) = self.pass_expired(journal).await? else {
+            return Ok(Listing::Complete);
+        };
+        let from = index.max(range.start_index);
+        let chunks = self.bucket.chunks(journal.shard(), from, PAGE).await?;
+        let end = covered_end(&chunks, from);
+        self.note_listed(journal.shard(), from..end);
+        let has_all_records = chunks
+            .iter()
+            .any(|it| it.end_index == end && it.next_ordinal >= local.ordinal);
+        Ok(if end >= local.log_index || has_all_records {
+            Listing::Complete
+        } else if end > from {
+            Listing::ContinuesAt(end)
+        } else {
+            Listing::Lacks(end)
+        })
+    }
+
+    /// A listing shows that a missing object is back, but not that a damaged one is.
+    fn note_listed(&self, shard: ShardUid, indexes: std::ops::Range<u64>) {
+        let was_missing = matches!(
+            self.lock().unreadable.get(&shard),
+            Some((_, BucketError::Missing { .. }))
+        );
+        if was_missing {
+            self.note_readable(shard, indexes);
+        }
+    }
+
+    async fn check_whole_listing(&self, journal: &Arc<Journal>) -> Result<(), TierError> {
+        let mut index = 0;
+        loop {
+            match self.check_listing(journal, index).await? {
+                Listing::ContinuesAt(next) => index = next,
+                Listing::Complete => return Ok(()),
+                Listing::Lacks(index) => return Err(missing(journal.shard(), index).into()),
+            }
+        }
+    }
+}
+
+enum Listing {
+    Complete,
+    ContinuesAt(u64),
+    Lacks(u64),
+}
+
+impl ShardRegistry {
+    /// Fails if `shards` have records that the bucket of this process lacks. Asks the bucket only if it is another than at the
+    /// last start, so that a restart does not depend on it.
+    pub async fn check_bucket(
+        &self,
+        shards: &[(ShardUid, InitialState)],
+    ) -> Result<(), BucketMismatch> {
+        let key = CatalogKey::Installation(BUCKET_KEY.to_owned()).encode();
+        let earlier = self.store().get(Family::Catalog, &key)?;
+        let earlier = earlier.map(|it| String::from_utf8_lossy(&it).into_owned());
+        let now = self.tier().map(|it| it.bucket.url());
+        if earlier.as_deref() == now {
+            return Ok(());
+        }
+        for (uid, initial_state) in earlier.iter().flat_map(|_| shards) {
+            let shard = self.shard(*uid, *initial_state);
+            // A log that cannot be loaded serves nothing.
+            if shard.load().await.is_err() || shard.journal().cold_range().is_none() {
+                continue;
+            }
+            let earlier = earlier.clone().unwrap_or_default();
+            let Some(tier) = self.tier() else {
+                return Err(BucketMismatch::NoBucket(earlier));
+            };
+            if earlier == RESTORED_FROM {
+                break;
+            }
+            let checked = tier.check_whole_listing(shard.journal()).await;
+            checked.map_err(|cause| BucketMismatch::OtherBucket {
+                earlier,
+                now: tier.bucket.url().to_owned(),
+                cause: cause.to_string(),
+            })?;
+        }
+        let mut set = WriteSet::new();
+        match now {
+            Some(url) => set.put_critical(Family::Catalog, key, url.as_bytes().to_vec()),
+            None => set.delete(Family::Catalog, key),
+        };
+        Ok(commit(&**self.store(), set).await?)
+    }
+
+    /// Makes a start without a bucket fail, also if this process has none.
+    pub(super) async fn note_bucket_needed(&self) -> Result<(), StoreError> {
+        let key = CatalogKey::Installation(BUCKET_KEY.to_owned()).encode();
+        if self.store().get(Family::Catalog, &key)?.is_some() {
+            return Ok(());
+        }
+        let mut set = WriteSet::new();
+        set.put_critical(Family::Catalog, key, RESTORED_FROM.as_bytes());
+        commit(&**self.store(), set).await
+    }
+
+    /// Whether a shard in the manifest of this disk has a cold range.
+    pub async fn has_records_only_in_bucket(&self) -> Result<bool, LogError> {
+        for (uid, initial_state) in self.registered() {
+            let shard = self.shard(uid, initial_state);
+            shard.load().await?;
+            if shard.journal().cold_range().is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

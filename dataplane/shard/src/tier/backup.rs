@@ -1,0 +1,100 @@
+//! What backups and restores need from a shard.
+
+use std::ops::Range;
+
+use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::{InitialState, ShardPhase, ShardUid, Timestamp};
+use anabranch_shard_api::ReadError;
+use anabranch_store::LogError;
+use anabranch_store::entry::Entry;
+
+use super::local;
+use crate::{ShardHandle, ShardRegistry};
+
+impl ShardHandle {
+    /// The log, with everything that was acknowledged before this call. It survives a power loss of all replicas. Fails with
+    /// [`NotLeader`](LogError::NotLeader) on a follower.
+    pub async fn committed_end(&self) -> Result<ShardEnd, ReadError> {
+        self.confirm_current().await?;
+        let journal = self.journal();
+        let end = journal.with(|state| ShardEnd {
+            start_index: state.cold.map_or(state.first_index(), |it| it.start_index),
+            start_ordinal: if state.cold.is_none() && state.first_index() >= state.visible_end() {
+                state.shard.next_ordinal
+            } else {
+                0
+            },
+            expired_before: state.cold.map_or(Timestamp::EPOCH, |it| it.expired_before),
+            end_index: state.visible_end(),
+            next_ordinal: state.shard.next_ordinal,
+            last_arrival: state.shard.last_arrival,
+            is_closed: state.shard.phase == ShardPhase::Closed,
+            epoch: state.shard.epoch,
+            children: state.shard.children.clone(),
+        });
+        let mut end = end.ok_or(LogError::Reloading)?;
+        if (1..end.end_index).contains(&end.start_index)
+            && let Some(first) = local::header(journal, end.start_index).await?
+        {
+            end.start_ordinal = first.first_ordinal;
+        }
+        self.group().sync_through(end.end_index).await?;
+        Ok(end)
+    }
+
+    /// The entries before this index are in chunks, or have expired. Lists the bucket unless this replica uploads the chunks.
+    pub async fn chunked_end(&self) -> Result<u64, ReadError> {
+        self.load().await?;
+        let tier = self.shared().tier.get();
+        let tier = tier.ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
+        let known = tier
+            .lock()
+            .progress
+            .get(&self.uid())
+            .and_then(|it| it.uploaded);
+        Ok(match known.filter(|it| it.is_current(self.group())) {
+            Some(uploaded) => uploaded.end_index,
+            None => tier.list_uploaded(self.group()).await?.end_index,
+        })
+    }
+
+    /// The first committed entries of `indexes` that the local log has, without a gap, until they have `bytes_max`.
+    pub async fn entries(
+        &self,
+        indexes: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<Vec<Entry>, ReadError> {
+        self.load().await?;
+        let local_start = || {
+            self.journal()
+                .visible()
+                .map(|it| it.start)
+                .ok_or(LogError::Reloading)
+        };
+        loop {
+            let start = indexes.start.max(local_start()?);
+            let entries =
+                local::entries(self.group(), start..indexes.end, bytes_max as u64).await?;
+            if !entries.is_empty() || local_start()? <= start {
+                return Ok(entries);
+            }
+        }
+    }
+}
+
+impl ShardRegistry {
+    /// Stores a closed shard without a log, which the bucket serves up to `end`. Call it before the first use of the shard.
+    /// Idempotent.
+    pub async fn adopt_archived(
+        &self,
+        uid: ShardUid,
+        initial_state: InitialState,
+        end: &ShardEnd,
+    ) -> Result<(), LogError> {
+        self.note_bucket_needed().await?;
+        self.shard(uid, initial_state)
+            .group()
+            .adopt_archived(end)
+            .await
+    }
+}

@@ -1,0 +1,334 @@
+//! What readers have fetched from the bucket, or are fetching: listings, footers and blocks, within one memory budget.
+//!
+//! A download is a task of its own. Readers share it, and it goes on when they give up, so that their next call finds it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anabranch_bucket::{Block, BlockEntries, Bucket, BucketError, Footer};
+use anabranch_domain::ShardUid;
+use anabranch_domain::tiering::ChunkName;
+use anabranch_store::{Store, run_blocking};
+use prometheus::IntGauge;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use crate::registry::in_background;
+
+/// The chunks of one listing: 2 GiB of a busy shard, or two months of a slow one.
+pub(super) const PAGE: usize = 256;
+/// What any download counts at least. It bounds their number.
+const BYTES_MIN: usize = 32 << 10;
+/// The memory of an entry in a block, besides its bytes.
+const ENTRY_BYTES: usize = 128;
+/// After this time, nobody waits any more for a result that was never taken.
+const ABANDONED_AFTER: Duration = Duration::from_secs(15);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    /// The chunks that end after an index.
+    Page(ShardUid, u64),
+    Footer(ChunkName),
+    /// By its first index.
+    Block(ChunkName, u64),
+}
+
+#[derive(Clone, Copy)]
+enum Wanted {
+    Page(ShardUid, u64),
+    Footer(ChunkName),
+    Block(ChunkName, Block),
+}
+
+#[derive(Clone)]
+enum Value {
+    Page(Arc<[ChunkName]>),
+    Footer(Arc<Footer>),
+    Block(Arc<BlockEntries>),
+}
+
+type Outcome = watch::Receiver<Option<Result<Value, BucketError>>>;
+
+struct Slot {
+    outcome: Outcome,
+    bytes: usize,
+    /// Whether a reader has had the result. Until then, only a reader that needs the room evicts it.
+    is_taken: bool,
+    touched: Instant,
+}
+
+pub(super) struct Downloads {
+    bucket: Bucket,
+    /// Decides where decompression runs.
+    store: Arc<dyn Store>,
+    bytes_max: usize,
+    slots: Mutex<BTreeMap<Key, Slot>>,
+    finished: Notify,
+    bytes: IntGauge,
+}
+
+impl Wanted {
+    fn key(self) -> Key {
+        match self {
+            Self::Page(shard, from) => Key::Page(shard, from),
+            Self::Footer(chunk) => Key::Footer(chunk),
+            Self::Block(chunk, block) => Key::Block(chunk, block.first_index),
+        }
+    }
+
+    fn bytes(self) -> usize {
+        let Self::Block(_, block) = self else {
+            return BYTES_MIN;
+        };
+        let (raw, stored) = (u64::from(block.raw_bytes()), block.range());
+        let compressed = Some(stored.end - stored.start).filter(|it| *it != raw);
+        let entries = block.end_index.saturating_sub(block.first_index);
+        let bytes = raw + compressed.unwrap_or(0) + entries.min(raw) * ENTRY_BYTES as u64;
+        usize::try_from(bytes).unwrap_or(usize::MAX).max(BYTES_MIN)
+    }
+}
+
+impl Slot {
+    fn is_running(&self) -> bool {
+        self.outcome.borrow().is_none()
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.is_running() || (!self.is_taken && self.touched.elapsed() < ABANDONED_AFTER)
+    }
+
+    fn value(&self) -> Option<Value> {
+        self.outcome.borrow().clone()?.ok()
+    }
+
+    fn has_failed(&self) -> bool {
+        matches!(*self.outcome.borrow(), Some(Err(_)))
+    }
+}
+
+impl Downloads {
+    pub(super) fn new(bucket: Bucket, store: Arc<dyn Store>, bytes_max: usize) -> Arc<Self> {
+        let bytes = IntGauge::new(
+            "anabranch_tier_cache_bytes",
+            "Memory of what readers are fetching or have fetched from the bucket",
+        );
+        Arc::new(Self {
+            bucket,
+            store,
+            bytes_max,
+            slots: Mutex::default(),
+            finished: Notify::new(),
+            bytes: bytes.expect("the name is valid"),
+        })
+    }
+
+    pub(super) fn bytes_gauge(&self) -> IntGauge {
+        self.bytes.clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Slot>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The first chunks that end after `index`. An earlier listing serves only if it has the entry.
+    pub(super) async fn chunks(
+        self: &Arc<Self>,
+        shard: ShardUid,
+        index: u64,
+    ) -> Result<Vec<ChunkName>, BucketError> {
+        if let Some(chunks) = self.known_chunks(shard, index) {
+            return Ok(chunks);
+        }
+        let Value::Page(page) = self.get(Wanted::Page(shard, index)).await? else {
+            unreachable!("the key decides the kind of the value");
+        };
+        if !page.iter().any(|it| it.contains(index)) {
+            self.lock().remove(&Key::Page(shard, index));
+        }
+        Ok(page.to_vec())
+    }
+
+    fn known_chunks(&self, shard: ShardUid, index: u64) -> Option<Vec<ChunkName>> {
+        let mut slots = self.lock();
+        let earlier = slots.range_mut(Key::Page(shard, 0)..=Key::Page(shard, index));
+        earlier.rev().find_map(|(_, slot)| {
+            let Value::Page(page) = slot.value()? else {
+                return None;
+            };
+            let rest = &page[page.partition_point(|it| it.end_index <= index)..];
+            rest.iter().any(|it| it.contains(index)).then(|| {
+                (slot.is_taken, slot.touched) = (true, Instant::now());
+                rest.to_vec()
+            })
+        })
+    }
+
+    /// Makes the next reader list again, because the bucket has changed.
+    pub(super) fn forget_listings(&self, shard: ShardUid) {
+        let is_page = |key: &Key| matches!(key, Key::Page(of, _) if *of == shard);
+        self.lock()
+            .retain(|key, slot| !is_page(key) || slot.is_running());
+    }
+
+    pub(super) async fn footer(
+        self: &Arc<Self>,
+        chunk: ChunkName,
+    ) -> Result<Arc<Footer>, BucketError> {
+        match self.get(Wanted::Footer(chunk)).await? {
+            Value::Footer(footer) => Ok(footer),
+            _ => unreachable!("the key decides the kind of the value"),
+        }
+    }
+
+    pub(super) async fn block(
+        self: &Arc<Self>,
+        chunk: ChunkName,
+        block: Block,
+    ) -> Result<Arc<BlockEntries>, BucketError> {
+        match self.get(Wanted::Block(chunk, block)).await? {
+            Value::Block(entries) => Ok(entries),
+            _ => unreachable!("the key decides the kind of the value"),
+        }
+    }
+
+    /// Starts the downloads for about `bytes` of the entries `from..end`, as far as they are known and have room.
+    pub(super) fn read_ahead(
+        self: &Arc<Self>,
+        shard: ShardUid,
+        mut from: u64,
+        end: u64,
+        mut bytes: u64,
+    ) {
+        while from < end {
+            let Some(chunks) = self.known_chunks(shard, from) else {
+                self.start(Wanted::Page(shard, from), false);
+                return;
+            };
+            let Some(chunk) = chunks.into_iter().find(|it| it.contains(from)) else {
+                return;
+            };
+            let footer = self.start(Wanted::Footer(chunk), false);
+            let Some(Ok(Value::Footer(footer))) = footer.and_then(|it| it.borrow().clone()) else {
+                return;
+            };
+            let blocks = footer.blocks.iter();
+            for block in blocks.filter(|it| it.end_index > from && it.first_index < end) {
+                if bytes == 0 || self.start(Wanted::Block(chunk, *block), false).is_none() {
+                    return;
+                }
+                // Small blocks take a request each.
+                bytes = bytes.saturating_sub(u64::from(block.raw_bytes()).max(256 << 10));
+            }
+            from = chunk.end_index;
+        }
+    }
+
+    async fn get(self: &Arc<Self>, wanted: Wanted) -> Result<Value, BucketError> {
+        let mut outcome = loop {
+            let finished = self.finished.notified();
+            match self.start(wanted, true) {
+                Some(outcome) => break outcome,
+                None => finished.await,
+            }
+        };
+        let result = outcome.wait_for(Option::is_some).await;
+        let result = result.ok().and_then(|it| it.clone());
+        let mut slots = self.lock();
+        match slots.get_mut(&wanted.key()) {
+            // The next reader tries again.
+            Some(slot) if slot.has_failed() => drop(slots.remove(&wanted.key())),
+            Some(slot) => slot.is_taken = true,
+            None => {}
+        }
+        result.unwrap_or_else(|| Err(BucketError::Unreachable("the process ends".to_owned())))
+    }
+
+    /// Finds or starts a download. `None` if there is no room.
+    fn start(self: &Arc<Self>, wanted: Wanted, is_needed: bool) -> Option<Outcome> {
+        let (mut slots, key) = (self.lock(), wanted.key());
+        match slots.get_mut(&key) {
+            Some(slot) if slot.has_failed() && !slot.is_awaited() => drop(slots.remove(&key)),
+            Some(slot) => {
+                if is_needed {
+                    slot.touched = Instant::now();
+                }
+                return Some(slot.outcome.clone());
+            }
+            None => {}
+        }
+        if !self.make_room(&mut slots, wanted.bytes(), is_needed) {
+            return None;
+        }
+        let (sender, outcome) = watch::channel(None);
+        let slot = Slot {
+            outcome: outcome.clone(),
+            bytes: wanted.bytes(),
+            is_taken: false,
+            touched: Instant::now(),
+        };
+        slots.insert(key, slot);
+        let this = Arc::clone(self);
+        in_background(async move {
+            let result = this.fetch(wanted).await;
+            if let Some(slot) = this.lock().get_mut(&key) {
+                slot.touched = Instant::now();
+            }
+            sender.send_replace(Some(result));
+            this.finished.notify_waiters();
+        });
+        Some(outcome)
+    }
+
+    /// Reading ahead may fill half of the budget. A block that is larger than the budget is fetched alone.
+    fn make_room(&self, slots: &mut BTreeMap<Key, Slot>, bytes: usize, is_needed: bool) -> bool {
+        let total = |counts: fn(&Slot) -> bool| -> usize {
+            slots
+                .values()
+                .filter(|it| counts(it))
+                .map(|it| it.bytes)
+                .sum()
+        };
+        let fits = if is_needed {
+            let running = total(Slot::is_running);
+            running == 0 || running.saturating_add(bytes) <= self.bytes_max
+        } else {
+            total(Slot::is_awaited).saturating_add(bytes) <= self.bytes_max / 2
+        };
+        if !fits {
+            return false;
+        }
+        let mut used = total(|_| true).saturating_add(bytes);
+        while used > self.bytes_max {
+            let finished = slots.iter().filter(|(_, slot)| !slot.is_running());
+            let oldest = finished.min_by_key(|(_, slot)| (slot.is_awaited(), slot.touched));
+            let Some(evicted) = oldest
+                .map(|(key, _)| *key)
+                .and_then(|key| slots.remove(&key))
+            else {
+                break;
+            };
+            used -= evicted.bytes;
+        }
+        self.bytes.set(i64::try_from(used).unwrap_or(i64::MAX));
+        true
+    }
+
+    async fn fetch(&self, wanted: Wanted) -> Result<Value, BucketError> {
+        let bucket = &self.bucket;
+        Ok(match wanted {
+            Wanted::Page(shard, from) => {
+                Value::Page(bucket.chunks(shard, from, PAGE).await?.into())
+            }
+            Wanted::Footer(chunk) => Value::Footer(bucket.chunk_footer(&chunk).await?.into()),
+            Wanted::Block(chunk, block) => {
+                let name = chunk.to_string();
+                let stored = bucket.get_range(&name, block.range()).await?;
+                let decoded =
+                    run_blocking(&*self.store, move || block.decode(&name, &stored)).await;
+                let decoded = decoded.map_err(|error| BucketError::Unreachable(error.to_string()));
+                Value::Block(decoded??.into())
+            }
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! What uploads and their verification read from the local log.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use anabranch_domain::tiering::ChunkName;
+use anabranch_raft::{Group, Journal, RepairAttempts};
+use anabranch_store::LogError;
+use anabranch_store::entry::{Entry, Envelope, HEADER_LEN};
+
+use super::TierError;
+use crate::trim::readable;
+
+/// The headers from which the size of many entries is estimated.
+const SAMPLES: u64 = 32;
+
+/// `None` if the entry is damaged, missing or trimmed.
+pub(super) async fn header(
+    journal: &Arc<Journal>,
+    index: u64,
+) -> Result<Option<Envelope>, LogError> {
+    let log = Arc::clone(journal);
+    journal.read_blocking(move || readable(&log, index)).await
+}
+
+/// The header of a committed entry, after a repair if it needs one.
+pub(super) async fn intact_header(group: &Group, index: u64) -> Result<Envelope, LogError> {
+    if let Some(envelope) = header(group.journal(), index).await? {
+        return Ok(envelope);
+    }
+    let read = entries(group, index..index + 1, 1).await?;
+    read.first()
+        .map(|it| *it.envelope())
+        .ok_or(LogError::Reloading)
+}
+
+/// The first of the committed entries `indexes`, until they have `bytes_max`. None if the first is trimmed.
+pub(super) async fn entries(
+    group: &Group,
+    indexes: Range<u64>,
+    bytes_max: u64,
+) -> Result<Vec<Entry>, LogError> {
+    let (mut all, mut bytes, mut attempts) = (Vec::new(), 0, RepairAttempts::default());
+    let visible = group.journal().visible().ok_or(LogError::Reloading)?;
+    let mut rest = indexes.start..indexes.end.min(visible.end);
+    while !rest.is_empty() && bytes < bytes_max {
+        let (journal, wanted) = (Arc::clone(group.journal()), rest.clone());
+        let read = group
+            .journal()
+            .read_blocking(move || journal.first_entries(wanted));
+        let read = match read.await {
+            Ok(read) if read.is_empty() => break,
+            Ok(read) => read,
+            Err(error) if group.repair().repair_after(&error, &mut attempts).await => continue,
+            Err(error) if all.is_empty() => return Err(error),
+            Err(_) => break,
+        };
+        for entry in read {
+            if bytes < bytes_max {
+                bytes += (HEADER_LEN + entry.payload().len()) as u64;
+                rest.start += 1;
+                all.push(entry);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// About the size of the entries `indexes`.
+pub(super) async fn estimate_bytes(
+    journal: &Arc<Journal>,
+    indexes: Range<u64>,
+) -> Result<u64, LogError> {
+    let (log, count) = (
+        Arc::clone(journal),
+        indexes.end.saturating_sub(indexes.start),
+    );
+    let samples = count.min(SAMPLES);
+    let estimate = move || {
+        let mut bytes = 0;
+        for sample in 0..samples {
+            let envelope = readable(&log, indexes.start + sample * count / samples)?;
+            bytes += HEADER_LEN as u64 + envelope.map_or(0, |it| u64::from(it.payload_len));
+        }
+        Ok(bytes.saturating_mul(count) / samples.max(1))
+    };
+    journal.read_blocking(estimate).await
+}
+
+/// Fails unless the log has the last entry of `chunk`, and so all its entries (Raft's log matching property). That entry must
+/// be visible.
+pub(super) async fn check_same_log(group: &Group, chunk: &ChunkName) -> Result<(), TierError> {
+    let last = intact_header(group, chunk.end_index - 1).await?;
+    // Releases differ in the time of entry 0, which has no records.
+    if last.checksum(chunk.shard) == chunk.last_checksum || chunk.end_index == 1 {
+        return Ok(());
+    }
+    Err(TierError::Diverged(chunk.to_string()))
+}

@@ -1,0 +1,211 @@
+//! Tiered storage: moves committed entries to the bucket, and reads them from there (ADR 29).
+//!
+//! ```text
+//!  leader:       upload ─► chunk
+//!  each replica: list ─► download and verify ─► offload: the local log starts later, the cold range grows
+//!  reader:       cold ─► downloads ─► listing, footer, block
+//! ```
+//!
+//! **Invariants:** no put waits for the bucket. A replica trims an unexpired entry only after it has itself read it back from
+//! the bucket. Nothing here deletes an object.
+
+mod audit;
+mod backup;
+mod cold;
+mod downloads;
+mod local;
+mod metrics;
+mod offload;
+mod reads;
+mod rounds;
+mod upload;
+
+#[cfg(test)]
+mod tier_test;
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anabranch_bucket::{Bucket, BucketError};
+use anabranch_domain::ShardUid;
+use anabranch_shard_api::{ReadError, ServerProblem};
+use anabranch_store::LogError;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+pub use self::audit::BucketMismatch;
+use self::downloads::Downloads;
+use self::metrics::TierMetrics;
+pub(crate) use self::reads::{SlowRead, locate, read, unread};
+use self::rounds::Progress;
+pub use self::rounds::{Round, TierTarget};
+use crate::ShardRegistry;
+
+#[derive(Clone, Copy, Debug)]
+pub struct TierSettings {
+    /// For shards without their own.
+    pub local_retention: Duration,
+    /// Half of it is for readers, and half for uploads and their verification.
+    pub memory_bytes: usize,
+    /// A chunk is full at this size.
+    pub chunk_bytes: u64,
+}
+
+/// The bucket of a process, and what its shards have there.
+pub struct Tier {
+    bucket: Bucket,
+    settings: TierSettings,
+    downloads: Arc<Downloads>,
+    /// A permit for each KiB.
+    transfers: Semaphore,
+    metrics: TierMetrics,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    paused: Option<String>,
+    local_retentions: HashMap<ShardUid, Duration>,
+    progress: HashMap<ShardUid, Progress>,
+    /// For each shard, an entry that the bucket could not serve.
+    unreadable: HashMap<ShardUid, (u64, BucketError)>,
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+enum TierError {
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error("the bucket has other entries than this replica, in {0}")]
+    Diverged(String),
+}
+
+impl From<TierError> for ReadError {
+    fn from(error: TierError) -> Self {
+        match error {
+            TierError::Log(error) => error.into(),
+            TierError::Bucket(error) if error.is_damage() => Self::Damaged(error.to_string()),
+            other => Self::Unavailable(other.to_string()),
+        }
+    }
+}
+
+impl ShardRegistry {
+    /// Gives the shards a bucket. Only the first call counts.
+    pub fn set_bucket(&self, bucket: Bucket, settings: TierSettings) -> &Arc<Tier> {
+        self.shared().tier.get_or_init(|| {
+            let half = settings.memory_bytes / 2;
+            let tier = Arc::new(Tier {
+                downloads: Downloads::new(bucket.clone(), Arc::clone(self.store()), half),
+                bucket,
+                settings,
+                transfers: Semaphore::new(half.div_ceil(1_024).max(1)),
+                metrics: TierMetrics::new(),
+                state: Mutex::default(),
+            });
+            let archive = Arc::clone(&tier);
+            self.damage().set_archive(Box::new(move |journal, index| {
+                let tier = Arc::clone(&archive);
+                Box::pin(async move { tier.copy_of(&journal, index).await })
+            }));
+            tier
+        })
+    }
+
+    pub fn tier(&self) -> Option<&Arc<Tier>> {
+        self.shared().tier.get()
+    }
+
+    /// Sets how long shards keep uploaded entries on the volume. All others follow [`TierSettings::local_retention`].
+    pub fn set_local_retentions(&self, retentions: HashMap<ShardUid, Duration>) {
+        if let Some(tier) = self.tier() {
+            tier.lock().local_retentions = retentions;
+        }
+    }
+}
+
+impl Tier {
+    pub fn bucket(&self) -> &Bucket {
+        &self.bucket
+    }
+
+    /// With a reason, nothing is uploaded and nothing leaves the volume for the bucket. Reads continue.
+    pub fn pause(&self, reason: Option<String>) {
+        self.lock().paused = reason;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for memory for a transfer. One that is larger than the budget runs alone.
+    async fn reserve(&self, bytes: u64) -> SemaphorePermit<'_> {
+        let kib = bytes.min(self.settings.memory_bytes as u64 / 2) / 1_024;
+        let permits = self
+            .transfers
+            .acquire_many(u32::try_from(kib).unwrap_or(u32::MAX));
+        permits.await.expect("the semaphore is never closed")
+    }
+
+    fn note_unreadable(&self, shard: ShardUid, index: u64, error: &BucketError) {
+        let earlier = self.lock().unreadable.insert(shard, (index, error.clone()));
+        if earlier.is_none_or(|(_, earlier)| earlier != *error) {
+            tracing::error!(%shard, index, %error, "records in the bucket are unreadable");
+        }
+    }
+
+    fn note_readable(&self, shard: ShardUid, indexes: std::ops::Range<u64>) {
+        let unreadable = &mut self.lock().unreadable;
+        if unreadable
+            .get(&shard)
+            .is_some_and(|it| indexes.contains(&it.0))
+        {
+            unreadable.remove(&shard);
+        }
+    }
+
+    pub(crate) fn problems(&self, registry: &ShardRegistry) -> Vec<ServerProblem> {
+        let state = self.lock();
+        let (mut problems, mut of_bucket) = (Vec::new(), None);
+        for (shard, progress) in &state.progress {
+            match progress.lasting_failure() {
+                Some(error @ TierError::Diverged(_)) => problems.push(
+                    ServerProblem::warning(
+                        format!("Records are not uploaded and stay on the volume: {error}."),
+                        "The volume is an older copy, or a second installation uses the bucket. Stop the other one, or restore from the bucket.",
+                    )
+                    .in_shard(*shard),
+                ),
+                Some(error) => of_bucket = Some(error),
+                None => {}
+            }
+        }
+        problems.extend(of_bucket.map(|error| {
+            ServerProblem::warning(
+                format!("Records cannot be moved to the bucket: {error}."),
+                "They stay on the volume, and puts fail when it is full.",
+            )
+        }));
+        let unreadable = state.unreadable.clone();
+        drop(state);
+        for (shard, (index, error)) in unreadable {
+            let range = registry.get(shard).and_then(|it| it.journal().cold_range());
+            if range.is_some_and(|it| it.start_index <= index) {
+                let advice =
+                    "Put the object back, from an earlier version or a copy of the bucket.";
+                let problem =
+                    ServerProblem::error(format!("Records cannot be read: {error}."), advice);
+                problems.push(problem.in_shard(shard));
+            }
+        }
+        problems
+    }
+}
+
+impl fmt::Debug for Tier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Tier").field(&self.bucket).finish()
+    }
+}

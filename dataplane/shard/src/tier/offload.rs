@@ -1,0 +1,235 @@
+//! Each replica trims whole chunks from its log, right after it has read them back from the bucket.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_bucket::{BucketError, Footer};
+use anabranch_domain::Timestamp;
+use anabranch_domain::tiering::{ChunkName, Space, TierPolicy};
+use anabranch_raft::{Group, Journal};
+use anabranch_store::LogError;
+use anabranch_store::entry::Entry;
+use tracing::warn;
+
+use super::cold::missing;
+use super::rounds::Progress;
+use super::{Tier, TierError, local, upload};
+use crate::ShardHandle;
+
+/// Chunks of one shard in one round.
+const TRIMS_MAX: usize = 8;
+/// The chunks of one listing.
+const PAGE: usize = 64;
+/// A follower that waits for a chunk lists at growing intervals, up to these.
+const WAIT_MAX: Duration = Duration::from_mins(10);
+const WAIT_MAX_IF_LOW: Duration = Duration::from_secs(10);
+
+/// What a replica knows of the chunk at the start of its log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NextTrim {
+    first_index: u64,
+    /// The chunk's last time, or an earlier one. `None` if the log had no records.
+    time: Option<Timestamp>,
+    /// That of the shard when this was found.
+    next_ordinal: u64,
+    /// When listings first and last lacked the chunk.
+    missed: Option<(Timestamp, Timestamp)>,
+}
+
+impl NextTrim {
+    async fn of(group: &Group, first_index: u64, next_ordinal: u64) -> Result<Self, LogError> {
+        let mut time = None;
+        if upload::has_local_records(group).await? {
+            let first = local::header(group.journal(), first_index).await?;
+            time = Some(first.map_or(Timestamp::EPOCH, |it| it.time));
+        }
+        Ok(Self {
+            first_index,
+            time,
+            next_ordinal,
+            missed: None,
+        })
+    }
+
+    fn is_waiting(&self, policy: TierPolicy) -> bool {
+        let longest = match policy.space {
+            Space::Enough => WAIT_MAX,
+            Space::Low => WAIT_MAX_IF_LOW,
+        };
+        self.missed.is_some_and(|(first, last)| {
+            (last..last.plus(last.saturating_since(first).min(longest))).contains(&policy.now)
+        })
+    }
+}
+
+impl Tier {
+    /// Trims the chunks that are due. Returns their number.
+    pub(super) async fn offload(
+        &self,
+        shard: &ShardHandle,
+        policy: TierPolicy,
+        progress: &mut Progress,
+    ) -> Result<usize, TierError> {
+        let (group, journal) = (shard.group(), shard.journal());
+        let end = journal.high_watermark().ok_or(LogError::Reloading)?;
+        let mut first = journal.visible().ok_or(LogError::Reloading)?.start;
+        let is_current = |it: &NextTrim| {
+            it.first_index == first && (it.time.is_some() || it.next_ordinal == end.next_ordinal)
+        };
+        let next = match &mut progress.next_trim {
+            Some(next) if is_current(next) => next,
+            other => other.insert(NextTrim::of(group, first, end.next_ordinal).await?),
+        };
+        let is_due = |time| policy.is_trim_due(time, end.last_arrival);
+        let is_not_uploaded = progress.uploaded.is_some_and(|it| it.end_index <= first);
+        if !next.time.is_some_and(is_due) || is_not_uploaded || next.is_waiting(policy) {
+            return Ok(0);
+        }
+        let chunks = self.bucket.chunks(journal.shard(), first, PAGE).await?;
+        for trimmed in 0..TRIMS_MAX {
+            let Some(chunk) = chunks.iter().find(|it| it.contains(first)) else {
+                if trimmed == 0 {
+                    next.missed = Some((next.missed.map_or(policy.now, |it| it.0), policy.now));
+                    let was_uploaded = progress.uploaded.take().is_some();
+                    self.fill_gap(group, first, &chunks).await?;
+                    if was_uploaded {
+                        return Err(missing(journal.shard(), first).into());
+                    }
+                }
+                return Ok(trimmed);
+            };
+            if !is_due(chunk.last_time) {
+                (next.first_index, next.time) = (first, Some(chunk.last_time));
+                return Ok(trimmed);
+            }
+            let Some((chunk, bytes)) = self.verify_any(group, first, &chunks, is_due).await? else {
+                next.missed = Some((next.missed.map_or(policy.now, |it| it.0), policy.now));
+                return Ok(trimmed);
+            };
+            let _no_trim_by_count = shard.shared().offloads.read().await;
+            if self.lock().paused.is_some() {
+                return Ok(trimmed);
+            }
+            group
+                .offload_through(chunk.end_index - 1, chunk.last_time)
+                .await?;
+            self.metrics.offloaded_bytes.inc_by(bytes);
+            first = chunk.end_index;
+        }
+        Ok(TRIMS_MAX)
+    }
+
+    /// Uploads the entries from `first` to the next chunk, if there is one. The leader may no longer have them.
+    async fn fill_gap(
+        &self,
+        group: &Group,
+        first: u64,
+        chunks: &[ChunkName],
+    ) -> Result<(), TierError> {
+        let end = group.journal().visible().ok_or(LogError::Reloading)?.end;
+        if let Some(next) = chunks.first().filter(|it| it.end_index <= end) {
+            local::check_same_log(group, next).await?;
+            warn!(shard = %next.shard, index = first, "chunk missing in the bucket, uploading it again");
+            self.put_chunk(group, first..next.first_index, None, u64::MAX)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// An intact chunk with entry `first`, and the size of its entries. `None` while the log is behind a chunk.
+    async fn verify_any(
+        &self,
+        group: &Group,
+        first: u64,
+        chunks: &[ChunkName],
+        is_due: impl Fn(Timestamp) -> bool,
+    ) -> Result<Option<(ChunkName, u64)>, TierError> {
+        let end = group.journal().visible().ok_or(LogError::Reloading)?.end;
+        let mut damaged = None;
+        for chunk in chunks
+            .iter()
+            .filter(|it| it.contains(first) && is_due(it.last_time))
+        {
+            // A reader takes any chunk with its entry, so all of them must be of this log.
+            let overlaps =
+                |it: &&ChunkName| it.end_index > first && it.first_index < chunk.end_index;
+            for other in chunks.iter().filter(overlaps) {
+                if other.end_index > end {
+                    return Ok(None);
+                }
+                local::check_same_log(group, other).await?;
+            }
+            match self.verify(group.journal(), *chunk).await {
+                Ok(bytes) => return Ok(Some((*chunk, bytes))),
+                Err(TierError::Bucket(error)) if error.is_damage() => {
+                    damaged.get_or_insert((chunk, error));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let Some((chunk, error)) = damaged else {
+            return Ok(None);
+        };
+        warn!(%error, "uploading a chunk again");
+        let previous_time = (chunk.first_index == first).then_some(chunk.previous_time);
+        self.put_chunk(group, first..chunk.end_index, previous_time, u64::MAX)
+            .await?;
+        Err(error.into())
+    }
+
+    /// Downloads a chunk and decodes it as a reader would. Returns the size of its entries.
+    pub(super) async fn verify(
+        &self,
+        journal: &Journal,
+        chunk: ChunkName,
+    ) -> Result<u64, TierError> {
+        let _memory = self.reserve(u64::from(chunk.bytes) + (1 << 20)).await;
+        let name = chunk.to_string();
+        let bytes = self.bucket.get(&name).await?;
+        let check = move || {
+            let footer = Footer::of_object(&name, &bytes)?;
+            footer.check_is_of(&chunk)?;
+            let mut last = None;
+            for block in &footer.blocks {
+                for entry in block.decode_in(&name, &bytes)?.all() {
+                    last = Some(entry?.envelope().checksum(chunk.shard));
+                }
+            }
+            if bytes.len() != chunk.bytes as usize || last != Some(chunk.last_checksum) {
+                return Err(BucketError::damaged(&name, "it differs from its name").into());
+            }
+            Ok(footer
+                .blocks
+                .iter()
+                .map(|it| u64::from(it.raw_bytes()))
+                .sum())
+        };
+        journal.read_blocking(check).await
+    }
+
+    /// The bucket's copy of a damaged local entry.
+    pub(super) async fn copy_of(&self, journal: &Arc<Journal>, index: u64) -> Option<Entry> {
+        let chunks = self
+            .bucket
+            .chunks(journal.shard(), index, PAGE)
+            .await
+            .ok()?;
+        let visible = journal.visible()?;
+        for chunk in chunks.iter().filter(|it| it.contains(index)) {
+            // Outside of the budget, because an upload that holds all of it may wait for this repair.
+            let Ok(entries) = self.bucket.get_chunk(chunk).await else {
+                continue;
+            };
+            let rest = &entries[usize::try_from(index - chunk.first_index).ok()?..];
+            // The logs are the same up to an entry that both have.
+            for entry in rest.iter().filter(|it| visible.contains(&it.key().index)) {
+                match local::header(journal, entry.key().index).await.ok()? {
+                    Some(own) if own == *entry.envelope() => return rest.first().cloned(),
+                    Some(_) => break,
+                    None => {}
+                }
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,180 @@
+//! Reads that cross from the bucket to the local log.
+//!
+//! The local read functions take everything before the log for expired. So their result counts only if no entry that they may
+//! have needed has moved to the bucket meanwhile.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_raft::Journal;
+use anabranch_shard_api::{ReadBatch, ReadError, ReadFrom, ReadLimits, Resume, Unread};
+use anabranch_store::LogError;
+use tokio::time::timeout;
+
+use super::TierError;
+use super::cold::{Boundary, Cold};
+use crate::registry::Shared;
+use crate::{locate as local_locate, read as local_read};
+
+/// Less than a gateway waits for a replica.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What a read does if the bucket is slow. The download continues in both cases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SlowRead {
+    /// It returns no records and the same position.
+    Poll,
+    /// It waits longer, and then fails. For callers that take an empty batch for an expired record.
+    Wait,
+}
+
+fn cold<'a>(
+    shared: &'a Shared,
+    journal: &'a Journal,
+    boundary: Boundary,
+) -> Result<Cold<'a>, ReadError> {
+    let tier = shared.tier.get().ok_or_else(|| {
+        let text =
+            "only the bucket has these records, and this process runs without --object-store";
+        ReadError::Unavailable(text.to_owned())
+    })?;
+    Ok(Cold {
+        tier,
+        journal,
+        boundary,
+    })
+}
+
+fn too_slow() -> ReadError {
+    ReadError::Unavailable(format!(
+        "the bucket did not respond in {} s",
+        TIMEOUT.as_secs()
+    ))
+}
+
+/// Where the local log starts, if a cold range precedes it.
+fn cold_end(journal: &Journal) -> Result<Option<u64>, LogError> {
+    let end = journal.with(|state| state.cold.map(|_| state.first_index()));
+    end.ok_or(LogError::Reloading)
+}
+
+/// `journal` must be loaded.
+pub(crate) async fn read(
+    shared: &Shared,
+    journal: &Arc<Journal>,
+    mut resume: Resume,
+    limits: ReadLimits,
+    if_slow: SlowRead,
+) -> Result<ReadBatch, ReadError> {
+    let keys = shared.keys();
+    let is_cold = |resume: Resume| Ok::<_, LogError>(cold_end(journal)? > Some(resume.log_index));
+    loop {
+        if is_cold(resume)?
+            && let Some(boundary) = Boundary::of(journal).await?
+        {
+            if boundary.has(resume) {
+                let mut batch = ReadBatch::new(resume, boundary.high_watermark);
+                let cold = cold(shared, journal, boundary)?;
+                let limit = match if_slow {
+                    SlowRead::Poll => POLL_TIMEOUT,
+                    SlowRead::Wait => TIMEOUT,
+                };
+                let read = timeout(limit, Box::pin(cold.read(&keys, &limits, &mut batch))).await;
+                match read {
+                    // The next read meets the error.
+                    _ if !batch.is_empty() => return Ok(batch),
+                    Err(_) if if_slow == SlowRead::Wait => return Err(too_slow()),
+                    Ok(Err(error)) => return Err(error.into()),
+                    _ if boundary.has(batch.next) => return Ok(batch),
+                    _ => resume = batch.next,
+                }
+            }
+            resume.log_index = resume.log_index.max(boundary.local.log_index);
+        }
+        let read = local_read::read(journal, &keys, resume, limits).await;
+        if !is_cold(resume)? {
+            return read;
+        }
+    }
+}
+
+/// Only a search by time asks the bucket. Other positions in the cold range are hints, which the read corrects.
+pub(crate) async fn locate(
+    shared: &Shared,
+    journal: &Arc<Journal>,
+    from: ReadFrom,
+) -> Result<Resume, ReadError> {
+    if matches!(from, ReadFrom::Resume(_) | ReadFrom::Latest) {
+        return local_locate::locate(journal, from).await;
+    }
+    loop {
+        let boundary = Boundary::of(journal).await?;
+        match (boundary, from) {
+            (Some(boundary), ReadFrom::TrimHorizon) => return Ok(boundary.start()),
+            (Some(boundary), ReadFrom::Ordinal(ordinal)) if ordinal < boundary.local.ordinal => {
+                return Ok(Resume {
+                    ordinal,
+                    ..boundary.start()
+                });
+            }
+            (Some(boundary), ReadFrom::Timestamp(time))
+                if time <= boundary.range.expired_before =>
+            {
+                return Ok(boundary.start());
+            }
+            _ => {}
+        }
+        let located = local_locate::locate(journal, from).await;
+        let end = cold_end(journal)?;
+        if end.is_some() && end != boundary.map(|it| it.local.log_index) {
+            continue;
+        }
+        let located = located?;
+        if let (Some(boundary), ReadFrom::Timestamp(time)) = (boundary, from)
+            && located.log_index <= boundary.local.log_index
+            && time <= boundary.range.newest
+        {
+            let cold = cold(shared, journal, boundary)?;
+            let found = timeout(TIMEOUT, Box::pin(cold.at_time(time))).await;
+            let found = found.map_err(|_| too_slow())?.map_err(TierError::from)?;
+            return Ok(found.unwrap_or(located));
+        }
+        return Ok(located);
+    }
+}
+
+/// Counts the unexpired records from `next_ordinal` on.
+pub(crate) async fn unread(
+    shared: &Shared,
+    journal: &Arc<Journal>,
+    next_ordinal: u64,
+) -> Result<Unread, ReadError> {
+    loop {
+        let boundary = Boundary::of(journal).await?;
+        if let Some(boundary) = boundary.filter(|it| next_ordinal < it.local.ordinal) {
+            let from = Resume {
+                ordinal: next_ordinal,
+                ..boundary.start()
+            };
+            let one = ReadLimits {
+                records_max: 1,
+                bytes_max: 1,
+            };
+            let batch = read(shared, journal, from, one, SlowRead::Wait).await?;
+            let first = batch.records().next().transpose()?;
+            return Ok(first.map_or_else(Unread::default, |first| Unread {
+                records: batch
+                    .high_watermark
+                    .next_ordinal
+                    .saturating_sub(first.ordinal),
+                oldest_arrival: Some(first.arrival),
+            }));
+        }
+        let unread = local_locate::unread(journal, next_ordinal).await;
+        let end = cold_end(journal)?;
+        if end.is_none() || end == boundary.map(|it| it.local.log_index) {
+            return unread;
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! One round over all shards: uploads, trims and checks. A shard that has nothing to do costs no request.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use anabranch_domain::tiering::{Space, TierPolicy};
+use anabranch_domain::{InitialState, ShardUid, Timestamp};
+use anabranch_store::{LogError, run_blocking};
+use futures_util::{StreamExt as _, stream};
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::audit::Audit;
+use super::offload::NextTrim;
+use super::upload::Uploaded;
+use super::{Tier, TierError};
+use crate::{ShardHandle, ShardRegistry};
+
+/// Shards that are worked on at the same time.
+const CONCURRENCY: usize = 16;
+/// After so many failures, the bucket is probably down, and the other shards wait for the next round.
+const FAILURES_MAX: usize = 16;
+const BACKOFF_MIN: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug)]
+pub struct TierTarget {
+    pub shard: ShardUid,
+    pub initial_state: InitialState,
+    /// False for replicated state, which a start must be able to load without the bucket.
+    pub may_leave_volume: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Round {
+    /// Chunks that left the volume.
+    pub trimmed: usize,
+    /// Whether the next round can start at once.
+    pub has_more: bool,
+}
+
+/// What is known of one shard. None of it is stored.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Progress {
+    /// `None` on a follower.
+    pub uploaded: Option<Uploaded>,
+    pub next_trim: Option<NextTrim>,
+    audit: Audit,
+    failure: Option<Failure>,
+}
+
+#[derive(Clone, Debug)]
+struct Failure {
+    error: TierError,
+    attempts: u32,
+    retry_at: Instant,
+}
+
+impl Progress {
+    /// The error, unless the first retry may still end it.
+    pub(super) fn lasting_failure(&self) -> Option<&TierError> {
+        let lasting = self.failure.as_ref().filter(|it| it.attempts > 1);
+        lasting.map(|it| &it.error)
+    }
+}
+
+impl Tier {
+    /// Does a bounded amount of the work that is due. Rounds must not overlap.
+    pub async fn round(
+        &self,
+        registry: &ShardRegistry,
+        targets: &[TierTarget],
+        now: Timestamp,
+    ) -> Round {
+        let usage = registry.store().usage().ok();
+        let space = usage.map(|it| Space::of(it.disk_bytes, it.free_bytes, it.reserve_bytes));
+        let (space, failures) = (space.unwrap_or(Space::Enough), AtomicUsize::new(0));
+        let steps = stream::iter(0..targets.len());
+        let steps = steps.map(|at| self.step(registry, targets[at], (space, now), &failures));
+        let (mut steps, mut round) = (steps.buffer_unordered(CONCURRENCY), Round::default());
+        while let Some(step) = steps.next().await {
+            round.trimmed += step.trimmed;
+            round.has_more |= step.has_more;
+        }
+        self.tidy_up(registry, targets);
+        if round.trimmed > 0 {
+            let store = Arc::clone(registry.store());
+            let released = run_blocking(&**registry.store(), move || store.release()).await;
+            if let Err(error) = released.flatten() {
+                warn!(%error, "failed to free the disk space of uploaded records");
+            }
+        }
+        round
+    }
+
+    /// Forgets deleted shards, and measures what waits.
+    fn tidy_up(&self, registry: &ShardRegistry, targets: &[TierTarget]) {
+        let known: HashSet<_> = targets.iter().map(|it| it.shard).collect();
+        let mut state = self.lock();
+        state.progress.retain(|shard, _| known.contains(shard));
+        state.unreadable.retain(|shard, _| known.contains(shard));
+        let led = state.progress.iter();
+        let led: Vec<_> = led
+            .filter_map(|(shard, it)| Some((*shard, it.uploaded?)))
+            .collect();
+        drop(state);
+        let bytes = |(shard, uploaded): (ShardUid, Uploaded)| {
+            Some(uploaded.waiting_bytes(registry.get(shard)?.journal()))
+        };
+        let waiting: u64 = led.into_iter().filter_map(bytes).sum();
+        self.metrics
+            .waiting_bytes
+            .set(i64::try_from(waiting).unwrap_or(i64::MAX));
+    }
+
+    async fn step(
+        &self,
+        registry: &ShardRegistry,
+        target: TierTarget,
+        (space, now): (Space, Timestamp),
+        failures: &AtomicUsize,
+    ) -> Round {
+        // Most steps never wait, and thousands of them must not hold up a put.
+        tokio::task::coop::consume_budget().await;
+        let (mut progress, own_retention) = {
+            let state = self.lock();
+            if state.paused.is_some() {
+                return Round::default();
+            }
+            let progress = state.progress.get(&target.shard).cloned();
+            (
+                progress.unwrap_or_default(),
+                state.local_retentions.get(&target.shard).copied(),
+            )
+        };
+        let is_waiting = progress
+            .failure
+            .as_ref()
+            .is_some_and(|it| Instant::now() < it.retry_at);
+        if is_waiting || failures.load(Ordering::Relaxed) >= FAILURES_MAX {
+            return Round::default();
+        }
+        let policy = TierPolicy {
+            local_retention: own_retention.unwrap_or(self.settings.local_retention),
+            space,
+            now,
+            chunk_bytes: self.settings.chunk_bytes,
+        };
+        let (shard, mut round) = (
+            registry.shard(target.shard, target.initial_state),
+            Round::default(),
+        );
+        match self
+            .work(&shard, target, policy, &mut progress, &mut round)
+            .await
+        {
+            Ok(()) => {
+                if progress.failure.take().is_some_and(|it| it.attempts > 1) {
+                    info!(shard = %target.shard, "records move to the bucket again");
+                }
+            }
+            // A trim, a deletion or an election came in between.
+            Err(TierError::Log(
+                LogError::Reloading | LogError::Destroyed | LogError::NotLeader { .. },
+            )) => {}
+            Err(error) => {
+                failures.fetch_add(1, Ordering::Relaxed);
+                self.metrics.failures.inc();
+                let attempts = progress
+                    .failure
+                    .map_or(0, |it| it.attempts)
+                    .saturating_add(1);
+                if attempts.is_power_of_two() {
+                    warn!(shard = %target.shard, attempts, %error, "failed to move records to the bucket, retrying");
+                }
+                let pause = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(attempts - 1));
+                progress.failure = Some(Failure {
+                    error,
+                    attempts,
+                    retry_at: Instant::now() + pause.min(BACKOFF_MAX),
+                });
+            }
+        }
+        self.lock().progress.insert(target.shard, progress);
+        round
+    }
+
+    async fn work(
+        &self,
+        shard: &ShardHandle,
+        target: TierTarget,
+        policy: TierPolicy,
+        progress: &mut Progress,
+        round: &mut Round,
+    ) -> Result<(), TierError> {
+        // The status names a log that cannot be loaded.
+        if shard.load().await.is_err() {
+            return Ok(());
+        }
+        let (is_leader, mut uploaded) = (shard.group().leadership().is_here(), Ok(false));
+        if is_leader {
+            uploaded = self
+                .upload(shard.group(), policy, &mut progress.uploaded)
+                .await;
+        } else {
+            progress.uploaded = None;
+        }
+        // An entry that cannot be uploaded does not keep the chunks before it on the volume.
+        if target.may_leave_volume && !matches!(uploaded, Err(TierError::Bucket(_))) {
+            round.trimmed = self.offload(shard, policy, progress).await?;
+        }
+        round.has_more = uploaded? || round.trimmed > 0;
+        self.audit(
+            shard.journal(),
+            (policy.now, is_leader),
+            &mut progress.audit,
+        )
+        .await
+    }
+}

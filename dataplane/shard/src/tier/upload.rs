@@ -1,0 +1,217 @@
+//! The leader uploads chunks. It continues after those that its listing shows, so a change of leader needs no agreement.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use anabranch_bucket::build_chunk;
+use anabranch_domain::tiering::{ChunkName, Space, TierPolicy, Waiting};
+use anabranch_domain::{ShardPhase, Timestamp};
+use anabranch_raft::{Group, Journal};
+use anabranch_store::LogError;
+
+use super::downloads::PAGE;
+use super::{Tier, TierError, local};
+
+/// Chunks of one shard in one round.
+const UPLOADS_MAX: usize = 4;
+/// A restore needs a chunk from its upload on. If its trim comes later than this, the leader reads it back at once.
+const UNVERIFIED_MAX: Duration = Duration::from_mins(10);
+
+/// What a leader knows of its shard's chunks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Uploaded {
+    term: Option<u64>,
+    /// Chunks have the local entries before this index.
+    pub end_index: u64,
+    /// The time of the entry before it.
+    previous_time: Option<Timestamp>,
+    /// Where listed chunks continue after a gap.
+    gap_end: Option<u64>,
+    /// `None` until an entry waits.
+    backlog: Option<Backlog>,
+}
+
+/// The entries that no chunk has.
+#[derive(Clone, Copy, Debug)]
+struct Backlog {
+    first_ordinal: u64,
+    since: Timestamp,
+    /// Their size when the log had appended `appended_bytes`.
+    bytes: u64,
+    appended_bytes: u64,
+}
+
+fn appended_bytes(journal: &Journal) -> u64 {
+    journal.with(|state| state.appended_bytes).unwrap_or(0)
+}
+
+impl Backlog {
+    async fn of(group: &Group, indexes: Range<u64>) -> Result<Self, LogError> {
+        let appended_bytes = appended_bytes(group.journal());
+        let first = local::intact_header(group, indexes.start).await?;
+        Ok(Self {
+            first_ordinal: first.first_ordinal,
+            since: first.time,
+            bytes: local::estimate_bytes(group.journal(), indexes).await?,
+            appended_bytes,
+        })
+    }
+
+    fn bytes(self, journal: &Journal) -> u64 {
+        // The count starts again when the log is reloaded.
+        let appended = appended_bytes(journal);
+        self.bytes
+            + appended
+                .checked_sub(self.appended_bytes)
+                .unwrap_or(appended)
+    }
+}
+
+impl Uploaded {
+    /// Whether it still describes the log, whose start and leader may have changed.
+    pub(super) fn is_current(&self, group: &Group) -> bool {
+        let start = group.journal().visible().map(|it| it.start);
+        self.term == group.replicated_term()
+            && start.is_some_and(|start| start <= self.end_index)
+            && self.gap_end.is_none_or(|end| self.end_index < end)
+    }
+
+    pub(super) fn waiting_bytes(&self, journal: &Journal) -> u64 {
+        self.backlog.map_or(0, |it| it.bytes(journal))
+    }
+}
+
+/// Whether the local log has a committed record.
+pub(super) async fn has_local_records(group: &Group) -> Result<bool, LogError> {
+    let journal = group.journal();
+    let visible = journal.visible().ok_or(LogError::Reloading)?;
+    let end = journal.high_watermark().ok_or(LogError::Reloading)?;
+    if visible.is_empty() || end.next_ordinal == 0 {
+        return Ok(false);
+    }
+    let first = local::header(journal, visible.start).await?;
+    Ok(first.is_none_or(|it| it.first_ordinal < end.next_ordinal))
+}
+
+impl Tier {
+    /// Lists the chunks of the local log.
+    pub(super) async fn list_uploaded(&self, group: &Group) -> Result<Uploaded, TierError> {
+        let journal = group.journal();
+        let mut uploaded = Uploaded {
+            term: group.replicated_term(),
+            end_index: journal.visible().ok_or(LogError::Reloading)?.start,
+            previous_time: None,
+            gap_end: None,
+            backlog: None,
+        };
+        let mut goes_on = has_local_records(group).await?;
+        while goes_on {
+            let from = uploaded.end_index;
+            let chunks = self.bucket.chunks(journal.shard(), from, PAGE).await?;
+            let end = journal.visible().ok_or(LogError::Reloading)?.end;
+            for chunk in &chunks {
+                if chunk.end_index > end {
+                    check_not_rolled_back(group, chunk).await?;
+                }
+                local::check_same_log(group, chunk).await?;
+                if chunk.contains(uploaded.end_index) {
+                    uploaded.end_index = chunk.end_index;
+                    uploaded.previous_time = Some(chunk.last_time);
+                }
+            }
+            let starts = chunks.iter().map(|it| it.first_index);
+            uploaded.gap_end = starts.filter(|it| *it > uploaded.end_index).min();
+            goes_on = chunks.len() == PAGE && uploaded.end_index > from;
+        }
+        Ok(uploaded)
+    }
+
+    /// Uploads the chunks that are due. Returns whether there are more.
+    pub(super) async fn upload(
+        &self,
+        group: &Group,
+        policy: TierPolicy,
+        known: &mut Option<Uploaded>,
+    ) -> Result<bool, TierError> {
+        let journal = group.journal();
+        for _ in 0..UPLOADS_MAX {
+            let uploaded = match known {
+                Some(uploaded) if uploaded.is_current(group) => uploaded,
+                _ => known.insert(self.list_uploaded(group).await?),
+            };
+            let end = journal.high_watermark().ok_or(LogError::Reloading)?;
+            let indexes = uploaded.end_index..end.end_index;
+            if indexes.is_empty() {
+                return Ok(false);
+            }
+            let backlog = match uploaded.backlog {
+                Some(backlog) => backlog,
+                None => *uploaded
+                    .backlog
+                    .insert(Backlog::of(group, indexes.clone()).await?),
+            };
+            let waiting = Waiting {
+                records: end.next_ordinal.saturating_sub(backlog.first_ordinal),
+                bytes: backlog.bytes(journal),
+                since: backlog.since,
+                is_closed: end.phase == ShardPhase::Closed,
+            };
+            if !policy.is_upload_due(&waiting) && uploaded.gap_end.is_none() {
+                return Ok(false);
+            }
+            let indexes = indexes.start..uploaded.gap_end.unwrap_or(indexes.end);
+            group.sync_through(indexes.end).await?;
+            let previous_time = uploaded.previous_time;
+            // After a lost response, the retry may have more entries. Readers accept the overlap.
+            let chunk = self
+                .put_chunk(group, indexes, previous_time, waiting.bytes)
+                .await?;
+            if policy.space == Space::Enough && policy.local_retention > UNVERIFIED_MAX {
+                self.verify(journal, chunk).await?;
+            }
+            uploaded.end_index = chunk.end_index;
+            uploaded.previous_time = Some(chunk.last_time);
+            uploaded.backlog = None;
+        }
+        Ok(true)
+    }
+
+    /// Uploads the first of the entries `indexes`, whose size is about `bytes`.
+    pub(super) async fn put_chunk(
+        &self,
+        group: &Group,
+        indexes: Range<u64>,
+        previous_time: Option<Timestamp>,
+        bytes: u64,
+    ) -> Result<ChunkName, TierError> {
+        // An estimate can be far too low, so the read has a limit that follows from it.
+        let bytes_max = bytes
+            .saturating_mul(2)
+            .max(1 << 20)
+            .min(self.settings.chunk_bytes);
+        let _memory = self.reserve(2 * bytes_max).await;
+        let mut entries = local::entries(group, indexes, bytes_max).await?;
+        // Then the last time in a chunk is its latest one.
+        let goes_back = entries
+            .windows(2)
+            .position(|it| it[1].envelope().time < it[0].envelope().time);
+        entries.truncate(goes_back.map_or(entries.len(), |at| at + 1));
+        if entries.is_empty() {
+            return Err(LogError::Reloading.into());
+        }
+        let build = move || Ok::<_, LogError>(build_chunk(&entries, previous_time));
+        let (chunk, bytes) = group.journal().read_blocking(build).await?;
+        self.bucket.put(&chunk.to_string(), bytes).await?;
+        self.metrics.uploads.inc();
+        Ok(chunk)
+    }
+}
+
+/// For a chunk that ends after the log did. Chunks have only committed entries, and a confirmed leader has applied all of those.
+async fn check_not_rolled_back(group: &Group, chunk: &ChunkName) -> Result<(), TierError> {
+    group.read_index().confirm().await?;
+    if group.journal().visible().ok_or(LogError::Reloading)?.end < chunk.end_index {
+        return Err(TierError::Diverged(chunk.to_string()));
+    }
+    Ok(())
+}

@@ -95,6 +95,14 @@ impl KeyFile {
         })
     }
 
+    /// The keys in `text`, which no rotation follows. Errors name `path`.
+    pub fn parse(text: &str, path: &Path) -> Result<Self, KeyFileError> {
+        Ok(Self {
+            path: None,
+            current: ArcSwap::from_pointee(Keys::parse(text, path)?),
+        })
+    }
+
     /// Reads the keys in `path`. If the file does not exist, creates it with a new default key.
     pub fn read_or_create(path: &Path, entropy: &dyn Entropy) -> Result<Self, KeyFileError> {
         match create(path, entropy) {
@@ -126,6 +134,12 @@ impl KeyFile {
             .then(|| keys.by_id.keys().cloned().collect())
     }
 
+    /// Of all keys, also the retired ones.
+    pub fn fingerprints(&self) -> Vec<String> {
+        let keys = self.current.load();
+        keys.fingerprints().map(|it| it.to_string()).collect()
+    }
+
     /// All keys, for decryption.
     pub fn ring(&self) -> KeyRing {
         self.current.load().ring()
@@ -139,7 +153,11 @@ impl Keys {
             path: path.to_owned(),
             source,
         })?;
-        let contents: Contents = Yaml::parse(&text).map_err(|error| KeyFileError::Form {
+        Self::parse(&text, path)
+    }
+
+    fn parse(text: &str, path: &Path) -> Result<Self, KeyFileError> {
+        let contents: Contents = Yaml::parse(text).map_err(|error| KeyFileError::Form {
             path: path.to_owned(),
             reason: error.redacted(),
         })?;

@@ -10,6 +10,7 @@
 // clap prints these doc comments as `--help`, and a terminal does not render backticks.
 #![allow(clippy::doc_markdown)]
 
+mod backup;
 mod batch;
 mod bench;
 mod check;
@@ -95,7 +96,8 @@ enum Command {
     Reshard(reshard::ReshardArgs),
     Bench(bench::BenchArgs),
     Check(check::CheckArgs),
-    Restore(restore::RestoreArgs),
+    Backup(Box<backup::BackupArgs>),
+    Restore(Box<restore::RestoreArgs>),
     Completions(completions::CompletionsArgs),
 }
 
@@ -143,6 +145,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Completions(args) => completions::run(&args),
         Command::Bench(args) => Err(bench::run(&args)),
         Command::Check(args) => check::run(&args),
+        Command::Backup(args) => block_on(backup::run(*args)),
         Command::Restore(args) => restore::run(&args),
         Command::Status(args) => block_on(status::run(args)),
         Command::Put(args) => block_on(put::run(args)),

@@ -1,5 +1,7 @@
 //! `anabranch restore`: creates the data directory of a single server from a backup.
 
+mod bucket;
+
 use std::path::PathBuf;
 
 use anabranch_client::command::{Failure, Outcome, Output, OutputArgs};
@@ -15,12 +17,14 @@ use crate::standalone::assemble::KEY_FILE;
 
 /// Create the data directory of a single server from a backup
 ///
-/// Verifies the backup as `anabranch check` does, and copies it. The backup does not change. At its first start, the server
-/// replaces all open shards, so that no consumer skips a new record. Exits with 3 if the copy is complete but has damaged
-/// records, and with 1 if there is no usable copy.
+/// From a bucket, it restores a point of the continuous backup, and takes the prefix over from its owner. Old records stay in
+/// the bucket. From a directory, it verifies the backup as `anabranch check` does, and copies it.
+///
+/// New shards replace all open ones, so that no consumer skips a new record. Exits with 3 if the data directory is complete but
+/// the output lists damage or something missing, and with 1 if there is no usable one.
 #[derive(Debug, Args)]
 pub(super) struct RestoreArgs {
-    /// A copy or snapshot of a data directory, on which no server runs
+    /// The URL of a bucket as for --object-store, or a copy or snapshot of a data directory, on which no server runs
     source: PathBuf,
 
     /// The new data directory, which must be missing or empty
@@ -28,10 +32,20 @@ pub(super) struct RestoreArgs {
     data_dir: PathBuf,
 
     #[command(flatten)]
+    bucket: bucket::BucketRestoreArgs,
+    #[command(flatten)]
     output: OutputArgs,
 }
 
 pub(super) fn run(args: &RestoreArgs) -> Result<Outcome, Failure> {
+    if let Some(url) = args.source.to_str().filter(|it| it.contains("://")) {
+        return bucket::run(url, &args.data_dir, &args.bucket, &args.output);
+    }
+    if args.bucket.is_used() {
+        return Err(Failure::usage(
+            "these flags need the URL of a bucket: for one in a directory, write file:///DIRECTORY",
+        ));
+    }
     let report = verify_and_copy(args).map_err(Failure::Other)?;
     let outcome = report.print(args.output.output, &[])?;
     if matches!(args.output.output, Output::Text) {

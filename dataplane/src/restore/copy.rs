@@ -16,10 +16,10 @@ use anyhow::{Context as _, bail, ensure};
 use super::birth;
 use super::marker::{self, Marker};
 
-const FORMAT: &str = "FORMAT";
+pub(super) const FORMAT: &str = "FORMAT";
 const NEW_FORMAT: &str = "FORMAT.new";
 /// The root of an empty ext4 volume has it.
-const LOST_AND_FOUND: &str = "lost+found";
+pub(super) const LOST_AND_FOUND: &str = "lost+found";
 const NOT_COPIED: [&str; 6] = [
     FORMAT,
     NEW_FORMAT,
@@ -141,6 +141,6 @@ fn copy_file(source: &Path, target: &Path, mode: u32) -> io::Result<()> {
     target.sync_all()
 }
 
-fn sync(directory: &Path) -> io::Result<()> {
+pub(super) fn sync(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }

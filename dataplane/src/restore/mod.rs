@@ -1,11 +1,17 @@
 //! Restores the data directory of a single server from a backup.
 //!
-//! `anabranch restore` copies the backup and leaves a marker. The next start replaces all open shards, and then removes the
-//! marker. Invariant: a restored directory never stores a record in a shard of the backup.
+//! From a directory, `anabranch restore` copies the backup and leaves a marker. The next start replaces all open shards, and then
+//! removes the marker. From a bucket, the command itself creates the new shards.
+//!
+//! Invariant: a restored directory never stores a record in a shard of the backup.
 
 mod birth;
 mod copy;
+pub(crate) mod drill;
+mod from_bucket;
 mod marker;
+mod staging;
+mod stored_claim;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +21,9 @@ use anabranch_shard_api::ShardLogs;
 use anyhow::Context as _;
 pub(crate) use birth::warn_of_copy;
 pub(crate) use copy::{check_target, copy};
+pub(crate) use from_bucket::{BucketRestore, CREDENTIALS_FILE, Prepared};
 pub(crate) use marker::Marker;
+pub(crate) use stored_claim::StoredClaim;
 use tracing::{info, warn};
 
 use crate::standalone::assemble::Components;

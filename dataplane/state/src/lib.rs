@@ -23,10 +23,12 @@ mod log;
 mod log_index;
 mod machine;
 mod record;
+mod replay;
 mod replicated;
 mod states;
 
 pub use log::{ShardLog, StateLog, needed_since};
 pub use machine::{ATOMIC_BYTES_MAX, Change, Executed, Restore, StateMachine, Values};
+pub use replay::Replay;
 pub use replicated::ReplicatedState;
 pub use states::LocalStates;

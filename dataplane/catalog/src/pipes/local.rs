@@ -12,12 +12,13 @@ use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use serde_json::Value;
 use tokio::sync::{Mutex, watch};
 use tracing::warn;
 
 use super::objects::{Fresh, Objects, SCOPE};
 use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
-use super::{Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver};
+use super::{Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver, backup};
 
 /// The functions of `--manifests` take the ports from `--runtime-api` on. Those of applied pipes begin this far behind it.
 const APPLIED_PORTS_OFFSET: u16 = 100;
@@ -103,6 +104,27 @@ impl LocalPipeCatalog {
     pub fn current(&self) -> (Vec<PipeObject>, Secrets) {
         let objects = self.newest();
         (objects.list(), objects.all_secrets())
+    }
+
+    /// The manifests and Secrets for a backup.
+    pub fn export(&self) -> (Vec<Value>, Secrets) {
+        let (pipes, secrets) = self.current();
+        let manifests = pipes.iter().filter_map(backup::manifest_of);
+        (manifests.collect(), secrets)
+    }
+
+    /// Stores the pipes among the manifests of a backup, also if their Secrets are missing.
+    pub async fn import(
+        &self,
+        manifests: Vec<Value>,
+        secrets: Secrets,
+    ) -> Result<(), PipeCatalogError> {
+        let entropy = Arc::clone(&self.entropy);
+        let importing = self.change(move |objects| {
+            let restored = backup::restore(objects, &manifests, secrets, &|| entropy.random_u128());
+            restored.map_err(PipeCatalogError::Rejected)
+        });
+        importing.await
     }
 
     fn newest(&self) -> Arc<Objects> {

@@ -5,6 +5,7 @@
 //! author first (ADR 24).
 
 pub mod api;
+mod backup;
 mod local;
 #[cfg(test)]
 mod local_test;

@@ -1,0 +1,219 @@
+//! `anabranch backup`: reads the restore points in a bucket. It needs no server, so it works alike for a cluster.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anabranch_backup::{BackupError, list_points, list_points_after, owners, read_point, restore};
+use anabranch_bucket::{Bucket, ConnectionArgs};
+use anabranch_client::command::{
+    Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
+};
+use anabranch_client::rfc3339;
+use anabranch_domain::Timestamp;
+use anabranch_domain::backup::{Point, PointName};
+use anabranch_process::{Clock as _, SystemClock};
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use crate::standalone::backup::BackupSettings;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Check the continuous backup in a bucket
+///
+/// Only reads the bucket. `anabranch restore` restores from it.
+#[derive(Debug, Args)]
+pub(super) struct BackupArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Show the owner of the prefix, and the oldest and the newest restore point
+    ///
+    /// Exits with 3 if the newest point is partial or too old.
+    Status {
+        /// The age at which the newest point is too old
+        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+        age_max: Duration,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Wait for a restore point with everything that is acknowledged now
+    Now {
+        /// How long to wait. A point takes up to two backup intervals
+        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+        timeout: Duration,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Download all objects of the newest restore point, and check them
+    Verify {
+        #[command(flatten)]
+        location: Location,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Location {
+    /// The bucket and its prefix, as for --object-store
+    #[arg(env = "ANABRANCH_OBJECT_STORE")]
+    url: String,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(super) async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
+    let (Command::Status { location, .. }
+    | Command::Now { location, .. }
+    | Command::Verify { location }) = &args.command;
+    let bucket = location.connection.open(&location.url);
+    let bucket = bucket.map_err(anyhow::Error::new)?;
+    let (text, json, outcome) = match args.command {
+        Command::Status { age_max, .. } => status(&bucket, age_max).await?,
+        Command::Now { timeout: limit, .. } => {
+            let late =
+                "no complete restore point arrived in time: `anabranch status` shows the cause";
+            let point = timeout(limit, next_point(&bucket))
+                .await
+                .ok()
+                .context(late)?;
+            let time = time_text(point.map_err(anyhow::Error::new)?.time);
+            (
+                format!("restore point: {time}"),
+                json!({ "time": time }),
+                Outcome::Done,
+            )
+        }
+        Command::Verify { .. } => verify(&bucket, &location.output).await?,
+    };
+    match location.output.output {
+        Output::Text => print_line(&text)?,
+        Output::Json => print_json(&json)?,
+    }
+    Ok(outcome)
+}
+
+pub(super) fn time_text(time: Timestamp) -> String {
+    rfc3339(anabranch_wire::Timestamp(time.as_millis().cast_signed()))
+}
+
+pub(super) fn describe_time(time: Timestamp) -> String {
+    let age = SystemClock.now().saturating_since(time).as_secs();
+    format!("{} ({age} s ago)", time_text(time))
+}
+
+fn partial_line(point: &Point) -> Option<String> {
+    let complete = point.complete_at.map_or("none".to_owned(), describe_time);
+    let count = point.behind.len();
+    (count > 0).then(|| format!("the newest point is partial: {count} shards are behind. Last complete point: {complete}"))
+}
+
+async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, Value, Outcome)> {
+    let points = list_points(bucket).await?;
+    let url = bucket.url().to_owned();
+    let (oldest, newest) =
+        (points.first().zip(points.last())).ok_or(BackupError::NoPoint { url })?;
+    let point = read_point(bucket, *newest).await?;
+    let claim = owners::list(bucket).await?.pop().unwrap_or(newest.claim);
+    let owner = owners::read(bucket, claim).await?.name;
+    let is_old = SystemClock.now().saturating_since(newest.time) > age_max;
+    let mut lines = vec![
+        format!("owner:         {owner} (generation {})", claim.generation),
+        format!("newest point:  {}", describe_time(newest.time)),
+        format!("oldest point:  {}", describe_time(oldest.time)),
+    ];
+    lines.extend(partial_line(&point));
+    lines.extend(is_old.then(|| {
+        "the backup is behind: `anabranch status` shows the cause, if its owner runs".to_owned()
+    }));
+    let is_current = !is_old && point.behind.is_empty();
+    let json = json!({
+        "owner": owner,
+        "generation": claim.generation,
+        "points": points.len(),
+        "oldestPoint": time_text(oldest.time),
+        "newestPoint": time_text(newest.time),
+        "newestCompletePoint": point.complete_at.map(time_text),
+        "isCurrent": is_current,
+    });
+    let outcome = if is_current {
+        Outcome::Done
+    } else {
+        Outcome::Partly
+    };
+    Ok((lines.join("\n"), json, outcome))
+}
+
+/// The round of the next point may have begun before the call. The one after it has not, whatever the clocks show.
+async fn next_point(bucket: &Bucket) -> Result<PointName, BackupError> {
+    let before = list_points(bucket).await?.pop();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let later = list_points_after(bucket, before).await?;
+        if let [.., previous, newest] = later[..]
+            && previous.claim == newest.claim
+            && read_point(bucket, newest).await?.behind.is_empty()
+        {
+            return Ok(newest);
+        }
+    }
+}
+
+async fn verify(bucket: &Bucket, output: &OutputArgs) -> anyhow::Result<(String, Value, Outcome)> {
+    let found = restore::find(bucket, None, None).await?;
+    let bar = output.progress(None, "bytes");
+    let verified = restore::verify(bucket, &found, &|bytes| bar.inc(bytes)).await;
+    bar.finish_and_clear();
+    let (objects, point) = (verified?, &found.point);
+    let time = describe_time(point.name.time);
+    let mut lines = vec![format!(
+        "the restore point of {time} is intact: {objects} objects with records"
+    )];
+    lines.extend(partial_line(point));
+    let is_complete = point.behind.is_empty();
+    let json = json!({ "time": time_text(point.name.time), "objects": objects, "isComplete": is_complete });
+    let outcome = if is_complete {
+        Outcome::Done
+    } else {
+        Outcome::Partly
+    };
+    Ok((lines.join("\n"), json, outcome))
+}
+
+/// The flags of a server.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Object store")]
+pub(super) struct ServerBackupArgs {
+    /// How often to write a restore point to the bucket
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_BACKUP_INTERVAL", default_value = "10s", value_parser = parse_positive)]
+    backup_interval: Duration,
+
+    /// How long to keep restore points, and the deleted and expired records that they need
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_positive)]
+    restore_window: Duration,
+
+    /// File with 32 bytes in base64. With it, the backup has the key file, the access keys and the Secrets of pipes, encrypted
+    #[arg(long, value_name = "FILE", env = "ANABRANCH_RECOVERY_KEY")]
+    recovery_key: Option<PathBuf>,
+}
+
+fn parse_positive(text: &str) -> Result<Duration, String> {
+    let duration = Some(parse_duration(text)?).filter(|it| !it.is_zero());
+    duration.ok_or_else(|| "must be greater than 0: for example 10s".to_owned())
+}
+
+impl ServerBackupArgs {
+    pub(super) fn into_settings(self) -> BackupSettings {
+        BackupSettings {
+            interval: self.backup_interval,
+            window: self.restore_window,
+            recovery_key: self.recovery_key,
+        }
+    }
+}

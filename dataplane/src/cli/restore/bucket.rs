@@ -1,0 +1,289 @@
+//! `anabranch restore URL`: its flags and its report.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use anabranch_bucket::ConnectionArgs;
+use anabranch_client::Position;
+use anabranch_client::command::{
+    Failure, Outcome, Output, OutputArgs, align_columns, group_digits, print_json, print_line,
+};
+use anabranch_crds::DesiredPipe;
+use anabranch_crds::manifest::parse_pipe;
+use anabranch_domain::Timestamp;
+use anabranch_domain::catalog::Stream;
+use clap::Args;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::cli::backup::{describe_time, time_text};
+use crate::cli::standalone::runtime;
+use crate::restore::{BucketRestore, CREDENTIALS_FILE, Prepared};
+use crate::standalone::backup::read_recovery_key;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "From a bucket")]
+pub(super) struct BucketRestoreArgs {
+    /// Take the last restore point up to this time (2026-01-31T12:00:00Z), or this long ago (10m) [default: the newest]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    to: Option<Timestamp>,
+
+    /// Restore only this stream; can be repeated. Implies --read-only, because the others would lose their backup
+    #[arg(long, value_name = "NAME")]
+    stream: Vec<String>,
+
+    /// A drill: change nothing in the bucket. The server then runs no pipes, and is not backed up
+    #[arg(long)]
+    read_only: bool,
+
+    /// Check the restore point and print the report, but write nothing
+    #[arg(long)]
+    dry_run: bool,
+
+    /// Continue if objects or keys are missing. Reads of their records then fail
+    #[arg(long)]
+    allow_missing: bool,
+
+    /// File with the recovery key, which decrypts the key file, the access keys and the Secrets of pipes
+    #[arg(long, value_name = "FILE", env = "ANABRANCH_RECOVERY_KEY")]
+    recovery_key: Option<PathBuf>,
+
+    /// A copy of the file with the keys for encryption at rest, if the backup has none
+    #[arg(long, value_name = "FILE")]
+    encryption_keys: Option<PathBuf>,
+
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+impl BucketRestoreArgs {
+    /// Whether a flag is set that a restore from a directory would have to ignore.
+    pub(super) fn is_used(&self) -> bool {
+        let has_choice =
+            self.to.is_some() || !self.stream.is_empty() || self.encryption_keys.is_some();
+        has_choice || self.read_only || self.dry_run || self.allow_missing
+    }
+}
+
+fn parse_time(text: &str) -> Result<Timestamp, String> {
+    match text
+        .parse()
+        .map(|it: Position| it.resolve(SystemTime::now()))
+    {
+        Ok(Position::Time(time)) => Ok(Timestamp::from_millis(time.0.try_into().unwrap_or(0))),
+        _ => Err("expected a time (2026-01-31T12:00:00Z), or how long ago (10m)".to_owned()),
+    }
+}
+
+pub(super) fn run(
+    url: &str,
+    target: &Path,
+    args: &BucketRestoreArgs,
+    output: &OutputArgs,
+) -> Result<Outcome, Failure> {
+    anabranch_store::failpoints::arm_from_environment().map_err(anyhow::Error::new)?;
+    let restore = BucketRestore {
+        bucket: args.connection.open(url).map_err(anyhow::Error::new)?,
+        target: target.to_owned(),
+        to: args.to,
+        streams: args.stream.clone(),
+        is_drill: args.read_only || !args.stream.is_empty(),
+        allows_missing: args.allow_missing,
+        recovery_key: args
+            .recovery_key
+            .as_deref()
+            .map(read_recovery_key)
+            .transpose()?,
+        key_file: args.encryption_keys.clone(),
+    };
+    // It drives the connections that the second step uses again.
+    let runtime = runtime(Some(2))?;
+    let mut prepared = runtime.block_on(restore.prepare())?;
+    if !args.dry_run {
+        let total = prepared.survey.tails.iter().map(|tail| tail.bytes).sum();
+        let bar = output.progress(Some(total), "bytes");
+        let performed = restore.perform(&mut prepared, &|bytes| bar.inc(bytes));
+        bar.finish_and_clear();
+        performed?;
+    }
+    let report = Report::of(&prepared);
+    match output.output {
+        Output::Json => print_json(&json!(report))?,
+        Output::Text => print_line(&report.text())?,
+    }
+    output.print_status(&match (args.dry_run, restore.is_drill) {
+        (true, _) => "dry run: nothing was written".to_owned(),
+        (_, true) => format!(
+            "restored as a drill: start `{}`",
+            start_command(url, target, args, &prepared)
+        ),
+        (_, false) => format!(
+            "restored: start `{}`",
+            start_command(url, target, args, &prepared)
+        ),
+    });
+    Ok(if report.missing.is_empty() {
+        Outcome::Done
+    } else {
+        Outcome::Partly
+    })
+}
+
+fn start_command(
+    url: &str,
+    target: &Path,
+    args: &BucketRestoreArgs,
+    prepared: &Prepared,
+) -> String {
+    let shown = |path: &Path| path.display().to_string();
+    let (account, credentials) = (
+        &prepared.found.snapshot.account,
+        target.join(CREDENTIALS_FILE),
+    );
+    let credentials = if credentials.exists() {
+        shown(&credentials)
+    } else {
+        "FILE".to_owned()
+    };
+    let flags = [
+        ("data-dir", Some(shown(target))),
+        ("credentials", Some(credentials)),
+        ("account-id", Some(account.id.to_string())),
+        ("region", Some(account.region.to_string())),
+        ("object-store", Some(url.to_owned())),
+        (
+            "object-store-endpoint",
+            args.connection.object_store_endpoint.clone(),
+        ),
+        (
+            "object-store-region",
+            args.connection.object_store_region.clone(),
+        ),
+        (
+            "object-store-ca",
+            args.connection.object_store_ca.as_deref().map(shown),
+        ),
+        ("recovery-key", args.recovery_key.as_deref().map(shown)),
+    ];
+    let flags = flags
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!(" --{name} {}", value?)));
+    format!("anabranch standalone{}", flags.collect::<String>())
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Report {
+    time: String,
+    #[serde(skip)]
+    point_time: Timestamp,
+    streams: Vec<RestoredStream>,
+    pipes: Vec<String>,
+    missing: Vec<String>,
+    notes: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct RestoredStream {
+    name: String,
+    shards: usize,
+    records: u64,
+}
+
+impl Report {
+    fn of(prepared: &Prepared) -> Self {
+        let found = &prepared.found;
+        let stream = |stream: &Stream| {
+            let ends = stream
+                .shards
+                .values()
+                .filter_map(|it| found.point.shards.get(&it.uid));
+            RestoredStream {
+                name: stream.name.to_string(),
+                shards: stream.open_shards.ids().len(),
+                records: ends
+                    .map(|it| it.next_ordinal.saturating_sub(it.start_ordinal))
+                    .sum(),
+            }
+        };
+        let streams = found
+            .snapshot
+            .streams
+            .values()
+            .filter(|it| !it.name.is_internal());
+        let (pipes, others): (Vec<_>, Vec<_>) =
+            found.manifests.iter().partition(|it| it["kind"] == "Pipe");
+        let pipes = pipes
+            .into_iter()
+            .filter_map(|it| DesiredPipe::of(&parse_pipe(it).ok()?).ok());
+        let pipes: Vec<_> = pipes.collect();
+        let secrets: BTreeSet<_> = pipes.iter().flat_map(DesiredPipe::secret_names).collect();
+        let has = |name: &str| {
+            found
+                .secrets
+                .as_ref()
+                .is_some_and(|it| it.of_pipes.contains_key(name))
+        };
+        let secrets = secrets.into_iter().filter(|name| !has(name));
+        let mut missing = prepared.missing.clone();
+        missing.extend(secrets.map(|name| format!("the Secret {name}, which a pipe needs")));
+        if !found.point.behind.is_empty() {
+            let count = found.point.behind.len();
+            let complete = found.point.complete_at.map_or("none".to_owned(), time_text);
+            missing.push(format!(
+                "the newest records of {count} shards, because the point is partial (last complete point: {complete})"
+            ));
+        }
+        let notes = [
+            (
+                !pipes.is_empty(),
+                "Pipes repeat their work since the point. Those to S3, Iceberg and Redshift can write duplicates",
+            ),
+            (
+                found.has_secrets && found.secrets.is_none(),
+                "The backup has secrets, which --recovery-key restores",
+            ),
+            (
+                prepared.lacks_keys(),
+                "Keys for encryption at rest are missing. Only records that were encrypted need them",
+            ),
+            (
+                !others.is_empty(),
+                "Settings that only manifests have, such as autoscaling, need --manifests",
+            ),
+        ];
+        Self {
+            time: time_text(found.point.name.time),
+            point_time: found.point.name.time,
+            streams: streams.map(|it| stream(it)).collect(),
+            pipes: pipes.iter().map(|pipe| pipe.name.clone()).collect(),
+            missing,
+            notes: notes
+                .iter()
+                .filter(|it| it.0)
+                .map(|it| it.1.to_owned())
+                .collect(),
+        }
+    }
+
+    fn text(&self) -> String {
+        let mut rows = vec![["STREAM", "SHARDS", "RECORDS"].map(str::to_owned).to_vec()];
+        let row = |it: &RestoredStream| {
+            vec![
+                it.name.clone(),
+                it.shards.to_string(),
+                group_digits(it.records),
+            ]
+        };
+        rows.extend(self.streams.iter().map(row));
+        let mut lines = vec![
+            format!("restore point: {}", describe_time(self.point_time)),
+            align_columns(&rows).trim_end().to_owned(),
+        ];
+        lines.extend((!self.pipes.is_empty()).then(|| format!("pipes: {}", self.pipes.join(", "))));
+        lines.extend(self.missing.iter().map(|it| format!("missing: {it}")));
+        lines.extend(self.notes.iter().map(|it| format!("note: {it}")));
+        lines.join("\n")
+    }
+}

@@ -1,0 +1,309 @@
+//! Creates the data directory of a single server from a restore point in a bucket.
+//!
+//! The prefix is taken over last, so that a restore that fails leaves its owner running.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anabranch_backup::owners::{self, Owner};
+use anabranch_backup::restore::{self, Found, Progress, chunk_entries};
+use anabranch_backup::{BackupError, RecoveryKey, Survey};
+use anabranch_bucket::Bucket;
+use anabranch_catalog::LocalCatalog;
+use anabranch_catalog::pipes::LocalPipeCatalog;
+use anabranch_domain::backup::{RestorePlan, StateReplay, plan_restore};
+use anabranch_domain::tiering::{CHUNK_BYTES, LOCAL_RETENTION_MIN};
+use anabranch_domain::{InitialState, Timestamp};
+use anabranch_process::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
+use anabranch_shard::{ShardLimits, ShardRegistry, TierSettings};
+use anabranch_shard_api::{KeyFile, ShardLogs as _, ShardTarget};
+use anabranch_state::{Replay, ShardLog};
+use anabranch_store::{Store, failpoints};
+use anabranch_store_rocksdb::{RocksOptions, RocksStore};
+use anabranch_user_files::read_text;
+use anyhow::{Context as _, bail, ensure};
+use futures_util::TryStreamExt as _;
+use futures_util::future::try_join_all;
+use tokio::runtime::Builder;
+
+use super::staging::{self, Staging};
+use super::{StoredClaim, drill};
+use crate::standalone::assemble::KEY_FILE;
+use crate::standalone::backup::owner_name;
+
+/// In the data directory: the access keys of the backup.
+pub(crate) const CREDENTIALS_FILE: &str = "credentials.yaml";
+const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
+/// Logs that are written together. Their writes share group commits.
+const CONCURRENT_LOGS_MAX: usize = 256;
+/// Fail-point: the prefix is taken over, and the directory does not know it.
+const AFTER_CLAIM: &str = "restore-after-claim";
+const WAY_ON: &str = "choose an earlier point with --to, or add --allow-missing";
+
+/// What the user has asked for.
+#[derive(Debug)]
+pub(crate) struct BucketRestore {
+    pub(crate) bucket: Bucket,
+    pub(crate) target: PathBuf,
+    pub(crate) to: Option<Timestamp>,
+    /// Empty: all.
+    pub(crate) streams: Vec<String>,
+    pub(crate) is_drill: bool,
+    pub(crate) allows_missing: bool,
+    pub(crate) recovery_key: Option<RecoveryKey>,
+    pub(crate) key_file: Option<PathBuf>,
+}
+
+/// A point that was checked. Nothing is written yet.
+#[derive(Debug)]
+pub(crate) struct Prepared {
+    pub(crate) found: Found,
+    pub(crate) survey: Survey,
+    pub(crate) key_file: Option<String>,
+    keys: KeyFile,
+    /// What `--allow-missing` has accepted.
+    pub(crate) missing: Vec<String>,
+}
+
+impl BucketRestore {
+    pub(crate) async fn prepare(&self) -> anyhow::Result<Prepared> {
+        staging::check_target(&self.target)?;
+        let found = restore::find(&self.bucket, self.to, self.recovery_key.as_ref()).await;
+        let mut found = found.context("read the restore point")?;
+        self.select_streams(&mut found)?;
+        let key_file = match &self.key_file {
+            Some(path) => {
+                let text = read_text(path, KEY_FILE_BYTES_MAX);
+                Some(text.with_context(|| format!("read {}", path.display()))?)
+            }
+            None => found.secrets.as_ref().and_then(|it| it.key_file.clone()),
+        };
+        let path = self.key_file.as_deref().unwrap_or(Path::new(KEY_FILE));
+        let keys = key_file.as_ref().map(|text| KeyFile::parse(text, path));
+        let mut prepared = Prepared {
+            survey: Survey::of(&self.bucket, &found.point).await?,
+            found,
+            key_file,
+            keys: keys.transpose()?.unwrap_or_else(KeyFile::none),
+            missing: Vec::new(),
+        };
+        if let Some(problem) = prepared.missing_keys() {
+            let way_on = "add --recovery-key, or --encryption-keys with a copy of the key file";
+            ensure!(self.allows_missing, "{problem}: {way_on}");
+            prepared.missing.push(problem);
+        }
+        if let Err(error) = prepared.survey.check(&prepared.found.snapshot) {
+            ensure!(self.allows_missing, "{error}: {WAY_ON}");
+            prepared.missing.push(error.to_string());
+        }
+        Ok(prepared)
+    }
+
+    /// Lease tables stay, because they belong to no stream.
+    fn select_streams(&self, found: &mut Found) -> anyhow::Result<()> {
+        let all = found.snapshot.clone();
+        if let Some(name) = self.streams.iter().find(|it| all.stream(it).is_none()) {
+            bail!(
+                "the restore point has no stream {name}: for a deleted one, choose an earlier point with --to"
+            );
+        }
+        for (name, stream) in &all.streams {
+            let is_named = self.streams.iter().any(|it| it == name.as_str());
+            if !(self.streams.is_empty() || is_named || name.is_internal()) {
+                found.snapshot = found.snapshot.without_stream(name);
+                for shard in stream.shards.values() {
+                    found.point.shards.remove(&shard.uid);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Blocks. `progress` gets the bytes of each tail.
+    pub(crate) fn perform(
+        &self,
+        prepared: &mut Prepared,
+        progress: Progress<'_>,
+    ) -> anyhow::Result<()> {
+        let staging = Staging::begin(&self.target)?;
+        if self.is_drill {
+            let folder = self.target.join(drill::FOLDER);
+            std::fs::create_dir(&folder).with_context(|| format!("create {}", folder.display()))?;
+        }
+        let secrets = prepared.found.secrets.as_ref();
+        let credentials = secrets.and_then(|it| it.credentials.as_ref());
+        for (name, text) in [
+            (KEY_FILE, prepared.key_file.as_ref()),
+            (CREDENTIALS_FILE, credentials),
+        ] {
+            text.map_or(Ok(()), |text| staging.write_secret(name, text))?;
+        }
+        let store = RocksStore::open(&staging.store(), &RocksOptions::default());
+        let store: Arc<dyn Store> = Arc::new(store.context("create the store")?);
+        // Tasks of the shards use the store until their runtime ends.
+        let runtime = Builder::new_multi_thread().enable_all().build()?;
+        let built = runtime.block_on(self.build(prepared, &store, progress));
+        drop(runtime);
+        drop(store);
+        built?;
+        staging.finish()
+    }
+
+    async fn build(
+        &self,
+        prepared: &mut Prepared,
+        store: &Arc<dyn Store>,
+        progress: Progress<'_>,
+    ) -> anyhow::Result<()> {
+        let bucket = drill::view(self.bucket.clone(), &self.target)?;
+        let (found, keys) = (&prepared.found, &prepared.keys);
+        let converting =
+            restore::tails_to_chunks(&bucket, &found.point, &prepared.survey, progress);
+        for damage in converting.await.context("upload the newest records")? {
+            ensure!(self.allows_missing, "{damage}: {WAY_ON}");
+            prepared.missing.push(damage);
+        }
+        let (entropy, now) = (Arc::new(SystemEntropy::new()), SystemClock.now());
+        let plan = plan_restore(&found.snapshot, &found.point.shards, now, &mut || {
+            entropy.random_u128()
+        });
+        let plan = plan.context("replace the shards")?;
+        LocalCatalog::import(&**store, &plan.catalog).await?;
+        let pipes = LocalPipeCatalog::open(Arc::clone(store), Arc::clone(&entropy) as _, 0)?;
+        let secrets = found.secrets.clone().unwrap_or_default().of_pipes;
+        pipes.import(found.manifests.clone(), secrets).await?;
+
+        let shards = ShardRegistry::new(
+            Arc::clone(store),
+            ShardLimits::default(),
+            keys.ring(),
+            Arc::new(SystemClock),
+        );
+        let settings = TierSettings {
+            local_retention: LOCAL_RETENTION_MIN,
+            memory_bytes: 64 << 20,
+            chunk_bytes: CHUNK_BYTES,
+        };
+        shards.set_bucket(bucket.clone(), settings);
+        let writing = async {
+            // It stores the URL, so that a start without the bucket is refused.
+            shards.check_bucket(&[]).await?;
+            create_logs(&shards, &plan)
+                .await
+                .context("create the shards")?;
+            for state in &plan.states {
+                let replayed = replay(&bucket, &shards, keys, &plan, state).await;
+                // A part of the log would give leases and positions that never existed together.
+                if let Err(error) =
+                    replayed.context("restore the lease tables and the positions of pipes")
+                {
+                    let is_loss = error.downcast_ref().is_some_and(|it: &BackupError| {
+                        it.is_loss() || matches!(it, BackupError::Incomplete(_))
+                    });
+                    if !(self.allows_missing && is_loss) {
+                        return Err(error);
+                    }
+                    let uid = plan.catalog.streams[&state.stream].shards[&state.shard].uid;
+                    shards.destroy(uid).await?;
+                    prepared.missing.push(format!("{error:#}"));
+                }
+            }
+            Ok(())
+        };
+        let written = writing.await;
+        shards.stop().await;
+        written?;
+        if !self.is_drill {
+            self.take_over(found, &**store).await?;
+        }
+        Ok(())
+    }
+
+    async fn take_over(&self, found: &Found, store: &dyn Store) -> anyhow::Result<()> {
+        let id = u64::try_from(SystemEntropy::new().random_u128() >> 64).expect("64 bits");
+        let (name, claimed_at) = (owner_name(&self.target), SystemClock.now());
+        let claim = owners::take_over(&self.bucket, id, Owner { name, claimed_at }).await;
+        let claim = claim.context("take the prefix over")?;
+        failpoints::pass(AFTER_CLAIM)?;
+        // Until now, the owner could delete what only an old point needs.
+        let survey = Survey::of(&self.bucket, &found.point).await?;
+        if !self.allows_missing {
+            survey.check(&found.snapshot)?;
+            ensure!(
+                survey.tails.is_empty(),
+                "chunks have vanished from the bucket: run the command again"
+            );
+        }
+        StoredClaim::new(claim).write(store).await
+    }
+}
+
+impl Prepared {
+    /// Whether the backup's installation had keys that the restore lacks.
+    pub(crate) fn lacks_keys(&self) -> bool {
+        let known = self.keys.fingerprints();
+        known.is_empty() || (self.found.key_fingerprints.iter()).any(|it| !known.contains(it))
+    }
+
+    fn missing_keys(&self) -> Option<String> {
+        let mut streams = self.found.snapshot.streams.values();
+        let stream = streams.find(|stream| stream.encryption.is_some())?;
+        let problem = || {
+            format!(
+                "the stream {} is encrypted, and keys are missing",
+                stream.name
+            )
+        };
+        self.lacks_keys().then(problem)
+    }
+}
+
+async fn create_logs(shards: &ShardRegistry, plan: &RestorePlan) -> anyhow::Result<()> {
+    for stream in plan.catalog.streams.values() {
+        let all: Vec<_> = stream.shards.values().collect();
+        for some in all.chunks(CONCURRENT_LOGS_MAX) {
+            let creations = some.iter().map(|shard| async move {
+                if let Some(end) = plan.archived.get(&shard.uid) {
+                    shards
+                        .adopt_archived(shard.uid, InitialState::of(shard), end)
+                        .await?;
+                } else if shard.parent.is_some() {
+                    let floor = shard.opened_at.unwrap_or_default();
+                    shards
+                        .activate(ShardTarget::of(stream, shard), shard.epoch, floor)
+                        .await?;
+                }
+                anyhow::Ok(())
+            });
+            try_join_all(creations).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn replay(
+    bucket: &Bucket,
+    shards: &ShardRegistry,
+    keys: &KeyFile,
+    plan: &RestorePlan,
+    state: &StateReplay,
+) -> anyhow::Result<()> {
+    let stream = &plan.catalog.streams[&state.stream];
+    let shard = &stream.shards[&state.shard];
+    let log = ShardLog::new(shards.shard(shard.uid, InitialState::of(shard)));
+    log.set_encryption_key(
+        stream
+            .encryption
+            .as_ref()
+            .and_then(|id| keys.encryption_key(id)),
+    );
+    let ring = keys.ring();
+    let mut replay = Replay::begin(&log, &ring).await?;
+    let mut chunks = std::pin::pin!(chunk_entries(bucket, state.source, &state.span));
+    while let Some(entries) = chunks.try_next().await? {
+        for entry in &entries {
+            replay.add(entry).await?;
+        }
+    }
+    Ok(replay.finish().await?)
+}

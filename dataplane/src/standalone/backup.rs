@@ -1,0 +1,257 @@
+//! The continuous backup of a single server.
+//!
+//! Invariant: the store has the claim before the bucket has, and each round before its point.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use anabranch_backup::{
+    Backup, BackupError, BackupMetrics, BackupOptions, Claim, Installation, RecoveryKey, Resources,
+    Secrets,
+};
+use anabranch_catalog::BackupReport;
+use anabranch_catalog::pipes::LocalPipeCatalog;
+use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::{InitialState, StreamUid};
+use anabranch_gateway::Services;
+use anabranch_shard::{ShardRegistry, upload_tail};
+use anabranch_shard_api::ServerProblem;
+use anabranch_user_files::read_text;
+use anyhow::{Context as _, bail};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::StandaloneOptions;
+use super::assemble::{Components, KEY_FILE};
+use super::options::Authentication;
+use crate::restore::{StoredClaim, drill};
+
+/// How long a start waits for the bucket to name its owner.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
+const SECRET_FILE_BYTES_MAX: u64 = 16 << 20;
+const UNVERIFIED: &str = "this server is not known to own the prefix";
+
+/// Apply only with a bucket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupSettings {
+    pub interval: Duration,
+    /// How long restore points are kept.
+    pub window: Duration,
+    /// The file with the recovery key.
+    pub recovery_key: Option<PathBuf>,
+}
+
+pub(crate) fn read_recovery_key(path: &Path) -> anyhow::Result<RecoveryKey> {
+    let reading = || format!("read the recovery key in {}", path.display());
+    let text = read_text(path, SECRET_FILE_BYTES_MAX).with_context(reading)?;
+    text.parse().with_context(reading)
+}
+
+/// Says in the bucket where an installation runs.
+pub(crate) fn owner_name(directory: &Path) -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    format!("{}:{}", host.trim(), directory.display())
+}
+
+pub(super) struct ServerBackup {
+    backup: Backup,
+    server: Arc<Server>,
+    metrics: BackupMetrics,
+    interval: Duration,
+}
+
+impl ServerBackup {
+    /// `None` without a bucket, and in a drill. Fails if this server must not run. Call it before anything uploads.
+    pub(super) async fn open(
+        options: &StandaloneOptions,
+        components: &Components,
+    ) -> anyhow::Result<Option<Self>> {
+        let (shards, directory) = (&components.served.registry, &options.data_dir);
+        let tier = shards.tier();
+        if drill::is_drill(directory) {
+            if let Some(tier) = tier {
+                tier.pause(Some("this server is a restore drill".to_owned()));
+            }
+            let text = "This server is a restore drill: it runs no pipes, and is not backed up.";
+            let advice =
+                "For a real restore, run `anabranch restore` without --read-only and --stream.";
+            warn!("this server is a restore drill, which runs no pipes and is not backed up");
+            shards.report_start(ServerProblem::warning(text.to_owned(), advice));
+            return Ok(None);
+        }
+        let stored = StoredClaim::read(&*components.store)?;
+        if let Some(reason) = stored.as_ref().and_then(|it| it.superseded.as_ref()) {
+            bail!("{reason}");
+        }
+        let Some(tier) = tier else {
+            return Ok(None);
+        };
+        tier.pause(Some(UNVERIFIED.to_owned()));
+        let recovery_key = options.backup.recovery_key.as_deref();
+        let recovery_key = recovery_key.map(read_recovery_key).transpose()?;
+        let stored = stored.unwrap_or_else(|| {
+            let random = components.services.entropy.random_u128() >> 64;
+            StoredClaim::new(Claim::first(u64::try_from(random).expect("64 bits")))
+        });
+        stored.write(&**shards.store()).await?;
+        let key_file = options.encryption_keys.clone();
+        let server = Arc::new(Server {
+            claim: stored.claim,
+            last_round: AtomicU64::new(stored.round),
+            services: Arc::clone(&components.services),
+            shards: Arc::clone(shards),
+            pipes: Arc::clone(&components.pipes),
+            has_recovery_key: recovery_key.is_some(),
+            key_file: key_file.unwrap_or_else(|| directory.join(KEY_FILE)),
+            authentication: options.authentication.clone(),
+        });
+        let settings = BackupOptions {
+            interval: options.backup.interval,
+            window: options.backup.window,
+            recovery_key,
+            name: owner_name(directory),
+        };
+        let (bucket, clock) = (tier.bucket().clone(), Arc::clone(&components.keeper.clock));
+        let backup = Backup::new(
+            bucket,
+            stored.claim,
+            Arc::clone(&server) as _,
+            settings,
+            clock,
+        );
+        if let Ok(Err(error)) = timeout(CLAIM_TIMEOUT, backup.check_claim()).await
+            && (error.is_final() || matches!(error, BackupError::Foreign { .. }))
+        {
+            return Err(server.stop_with(error).await);
+        }
+        Ok(Some(Self {
+            backup,
+            server,
+            metrics: BackupMetrics::register(&components.registry)?,
+            interval: options.backup.interval,
+        }))
+    }
+
+    /// Writes points and publishes their status. Returns only if the server must stop.
+    pub(super) async fn run(&self) -> anyhow::Error {
+        let mut changes = self.backup.status();
+        let publishing = async {
+            loop {
+                let status = changes.borrow_and_update().clone();
+                self.metrics.observe(&status);
+                let report = BackupReport::new(status, self.interval);
+                self.server.services.catalog.report_backup(report);
+                if changes.changed().await.is_err() {
+                    return std::future::pending().await;
+                }
+            }
+        };
+        tokio::select! {
+            Err(error) = self.backup.run(CancellationToken::new()) => self.server.stop_with(error).await,
+            never = publishing => never,
+        }
+    }
+
+    /// Writes the last point, after the last request.
+    pub(super) async fn finish(&self, grace: Duration) {
+        if !matches!(timeout(grace, self.backup.now()).await, Ok(Ok(()))) {
+            warn!("stopping without a last restore point");
+        }
+    }
+}
+
+struct Server {
+    claim: Claim,
+    last_round: AtomicU64,
+    services: Arc<Services>,
+    shards: Arc<ShardRegistry>,
+    pipes: Arc<LocalPipeCatalog>,
+    has_recovery_key: bool,
+    key_file: PathBuf,
+    authentication: Authentication,
+}
+
+impl Server {
+    fn stored(&self) -> StoredClaim {
+        StoredClaim {
+            round: self.last_round.load(Ordering::Relaxed),
+            ..StoredClaim::new(self.claim)
+        }
+    }
+
+    /// A superseded server remembers that, because the next start may not reach the bucket.
+    async fn stop_with(&self, error: BackupError) -> anyhow::Error {
+        if matches!(error, BackupError::Superseded { .. }) {
+            let stored = StoredClaim {
+                superseded: Some(error.to_string()),
+                ..self.stored()
+            };
+            if let Err(error) = stored.write(&**self.shards.store()).await {
+                warn!(%error, "failed to mark the data directory as superseded");
+            }
+        }
+        error.into()
+    }
+}
+
+#[async_trait::async_trait]
+impl Installation for Server {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        self.services.snapshot()
+    }
+
+    async fn resources(&self) -> Result<Resources, String> {
+        let (manifests, of_pipes) = self.pipes.export();
+        let read = |path: &Path| {
+            let text = read_text(path, SECRET_FILE_BYTES_MAX);
+            text.map_err(|error| format!("read {}: {error}", path.display()))
+        };
+        let mut secrets = Secrets::default();
+        if self.has_recovery_key {
+            secrets.of_pipes = of_pipes;
+            secrets.key_file = Some(read(&self.key_file)?);
+            if let Authentication::Credentials(path) = &self.authentication {
+                secrets.credentials = Some(read(path)?);
+            }
+        }
+        Ok(Resources {
+            manifests,
+            secrets,
+            key_fingerprints: self.services.keys.fingerprints(),
+        })
+    }
+
+    async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport {
+        // A shard has no handle before its first use.
+        for shard in catalog.streams.values().flat_map(|it| it.shards.values()) {
+            self.shards.shard(shard.uid, InitialState::of(shard));
+        }
+        upload_tail(&self.shards, "standalone", &request).await
+    }
+
+    /// The catalog is in the same store as the records, and a stream leaves it only by its deletion.
+    fn is_deleted(&self, _: StreamUid) -> bool {
+        true
+    }
+
+    fn set_owner(&self, is_owner: bool) {
+        if let Some(tier) = self.shards.tier() {
+            tier.pause((!is_owner).then(|| UNVERIFIED.to_owned()));
+        }
+    }
+
+    fn last_round(&self) -> Option<u64> {
+        Some(self.last_round.load(Ordering::Relaxed))
+    }
+
+    async fn before_point(&self, round: u64) -> Result<(), String> {
+        self.last_round.fetch_max(round, Ordering::Relaxed);
+        let written = self.stored().write(&**self.shards.store()).await;
+        written.map_err(|error| format!("{error:#}"))
+    }
+}

@@ -20,7 +20,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use shard_limits::ShardLimits;
 pub use status::{
-    AutoscalingStatus, DataStreamStatus, RecentUses, StreamCounts, StreamPhase, WindowStatus,
+    AutoscalingStatus, DataStreamStatus, LostShards, RecentUses, StreamCounts, StreamPhase,
+    WindowStatus,
 };
 
 use crate::opaque_fields::document;
@@ -155,6 +156,14 @@ pub struct DataStreamSpec {
     .message(refusal::RETENTION))]
     pub retention: String,
 
+    /// How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`. Older records are read
+    /// from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket. Defaults to the
+    /// setting of the installation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,4}[smhd]$')").message(refusal::LOCAL_RETENTION))]
+    pub local_retention: Option<String>,
+
     /// Maximum size of a record's data, without its partition key: `1Mi` to `10Mi`.
     #[serde(
         default = "DataStreamSpec::default_max_record_size",
@@ -252,6 +261,7 @@ impl Default for DataStreamSpec {
             mode: CapacityMode::default(),
             shards: None,
             retention: Self::default_retention(),
+            local_retention: None,
             max_record_size: Self::default_max_record_size(),
             warm_throughput_mibps: None,
             record_distribution: RecordDistribution::default(),

@@ -3,6 +3,7 @@
 //! Enforces the validation rules of the CRD, for manifests that no API server has validated.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::data_stream::{
     Autoscaling, AutoscalingBehavior, CapacityMode, DataStream, DeletionPolicy, Durability,
@@ -22,6 +23,8 @@ pub struct DesiredStream {
     pub shards: Option<u32>,
     /// How long records are kept, 24 to 8760.
     pub retention_hours: u32,
+    /// How long records that are in the bucket stay on the volumes. `None`: the setting of the installation.
+    pub local_retention: Option<Duration>,
     /// Maximum size of a record, 1024 to 10240.
     pub max_record_size_kib: u32,
     /// Write throughput in MiB/s that the stream always has capacity for. Only with mode `OnDemand`.
@@ -90,6 +93,7 @@ impl DesiredStream {
             mode: spec.mode,
             shards: spec.shards,
             retention_hours: retention_hours(&spec.retention)?,
+            local_retention: (spec.local_retention.as_deref().map(local_retention)).transpose()?,
             max_record_size_kib: max_record_size_kib(&spec.max_record_size)?,
             warm_throughput_mibps: spec.warm_throughput_mibps,
             record_distribution: spec.record_distribution,
@@ -237,6 +241,12 @@ fn retention_hours(text: &str) -> Result<u32, InvalidSpec> {
         .and_then(|duration| u32::try_from(duration.as_secs() / 3600).ok())
         .filter(|hours| (24..=8760).contains(hours))
         .ok_or(invalid("spec.retention", refusal::RETENTION))
+}
+
+fn local_retention(text: &str) -> Result<Duration, InvalidSpec> {
+    quantity::duration(text)
+        .filter(|_| text.len() <= 6 && !text.starts_with('0') && !text.ends_with("ms"))
+        .ok_or(invalid("spec.localRetention", refusal::LOCAL_RETENTION))
 }
 
 fn max_record_size_kib(text: &str) -> Result<u32, InvalidSpec> {

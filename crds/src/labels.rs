@@ -43,6 +43,9 @@ pub const STREAMS_READ_FROM: &str = "anabranch.dev/streams-read-from";
 pub const REPLACE_VOLUME: &str = "anabranch.dev/replace-volume";
 /// Annotation of a `Pipe` that is applied to a single server: the port of its function's Runtime API.
 pub const RUNTIME_API_PORT: &str = "anabranch.dev/runtime-api-port";
+/// Annotation of a `StreamConsumer` that was restored from a bucket: the time of its registration, in seconds since 1970. It is
+/// part of the ARN.
+pub const REGISTERED_AT: &str = "anabranch.dev/registered-at";
 /// Finalizer of a `DataStream`: keeps the object until `deletionPolicy` has been applied to its records.
 pub const FINALIZER: &str = "anabranch.dev/records";
 /// Value of `app.kubernetes.io/managed-by` on objects that the operator creates.

@@ -1,8 +1,8 @@
-//! Compiles `shard.proto` with `protox`, a compiler written in Rust, so the build needs no `protoc`.
+//! Compiles the schemas with `protox`, a compiler written in Rust, so the build needs no `protoc`.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=proto/shard.proto");
-    let description = protox::compile(["shard.proto"], ["proto"])?;
+    println!("cargo:rerun-if-changed=proto");
+    let description = protox::compile(["shard.proto", "backup.proto"], ["proto"])?;
     tonic_prost_build::configure()
         // `Bytes` fields are slices of the received message, without a copy.
         .bytes(".")

@@ -10,6 +10,7 @@
 //!  recovery     volumes    ─► lost Shards, orphaned logs, forced recovery
 //!  autoscaling  load       ─► Reshard, status.autoscaling of the DataStream
 //!  pipes        Pipe       ─► the pods of its function, status.lag
+//!  backup       shard pods ─► restore points; a restore point ─► all objects of an empty namespace
 //!  (catalog)    Reconciler: activates, reshards, expires and deletes streams, as in a standalone node
 //! ```
 //!
@@ -25,6 +26,7 @@
 
 pub mod apply_cache;
 pub mod autoscaling;
+pub mod backup;
 mod consumers;
 pub mod definitions;
 mod disks;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anabranch_backup::BackupMetrics;
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::DataStream;
 use anabranch_crds::condition::{Condition, ConditionStatus, ConditionType, find};
@@ -30,6 +31,7 @@ pub struct NamespaceMetrics {
     pub consumers: ConsumerMetrics,
     pub health: HealthMetrics,
     pub pools: PoolMetrics,
+    registry: Registry,
     namespace: String,
     parent: Metrics,
 }
@@ -81,6 +83,7 @@ impl Metrics {
             consumers: ConsumerMetrics::register(&registry)?,
             health: HealthMetrics::register(&registry)?,
             pools: PoolMetrics::register(&registry)?,
+            registry: registry.clone(),
             namespace: namespace.to_owned(),
             parent: self.clone(),
         };
@@ -95,6 +98,11 @@ impl Metrics {
 }
 
 impl NamespaceMetrics {
+    /// Only with a bucket: an alert fires while these show no restore point.
+    pub fn register_backup(&self) -> Result<BackupMetrics, prometheus::Error> {
+        BackupMetrics::register(&self.registry)
+    }
+
     /// Records the end of a reconcile. `pools` is `None` if they could not be listed.
     pub fn count_reconcile(&self, streams: &[DataStream], pools: Option<&Conditions>) {
         let fails = |conditions: &[Condition]| {

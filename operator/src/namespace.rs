@@ -30,6 +30,7 @@ use tracing::warn;
 use crate::Options;
 use crate::apply_cache::ApplyCache;
 use crate::autoscaling::{Autoscaling, Prometheus, StatusCache};
+use crate::backup::{self, BackupArgs};
 use crate::consumers::ConsumerLagStatus;
 use crate::disks::DiskMonitor;
 use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
@@ -42,6 +43,7 @@ use crate::pools::{self, Conditions, PoolController};
 use crate::recovery::RecoveryController;
 use crate::removal::Removal;
 use crate::replicas::ReplicaController;
+use crate::resources::ShardPodSettings;
 use crate::streams::{self, StreamController};
 
 /// Interval between reconciles without a change of the custom resources. Pods change without one.
@@ -148,6 +150,33 @@ impl Tasks {
         (status, for_scaling)
     }
 
+    /// Returns when the catalog is synced.
+    async fn follow_catalog(&self, catalog: &Arc<KubernetesCatalog>, namespace: &str) {
+        let watched_catalog = Arc::clone(catalog);
+        self.spawn(async move { watched_catalog.follow().await });
+        while !catalog.wait_until_synced(Duration::from_secs(10)).await {
+            warn!(
+                namespace,
+                "waiting for the Kubernetes API to list the custom resources"
+            );
+        }
+    }
+
+    /// Returns what creates the logs of shards: those of a restore need more than new ones.
+    fn run_backup(
+        &self,
+        backup: Option<backup::BackupController>,
+        pods: &Arc<RemoteShards>,
+        addresses: &Arc<KnownAddresses>,
+        clock: &Arc<dyn Clock>,
+    ) -> Arc<dyn ShardLogs> {
+        let logs = backup.as_ref().and_then(|it| it.logs(pods));
+        if let Some(backup) = backup {
+            self.spawn(backup.run(Arc::clone(pods), Arc::clone(addresses), Arc::clone(clock)));
+        }
+        logs.unwrap_or_else(|| Arc::clone(pods) as _)
+    }
+
     fn follow_addresses(
         &self,
         client: kube::Client,
@@ -214,14 +243,8 @@ impl Namespace {
         let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
         let guarded = guarded_clock();
         let catalog = Arc::new(self.catalog(Arc::clone(&guarded))?);
-        let watched_catalog = Arc::clone(&catalog);
-        tasks.spawn(async move { watched_catalog.follow().await });
-        while !catalog.wait_until_synced(Duration::from_secs(10)).await {
-            warn!(
-                namespace = self.name,
-                "waiting for the Kubernetes API to list the custom resources"
-            );
-        }
+        tasks.follow_catalog(&catalog, &self.name).await;
+        let backup = Box::pin(backup::start(self, &catalog, &metrics)).await?;
         let (events, send_events) =
             EventRecorder::new(client.clone(), &options.pod_name, tasks.shutdown.clone());
         let failures = Arc::clone(&self.failures);
@@ -234,10 +257,11 @@ impl Namespace {
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
         let reports = (metrics.health.clone(), &failures);
+        let logs = tasks.run_backup(backup, &remote, &known_addresses, &guarded);
         let (health, disks) = tasks.monitor_pods(&catalog, &remote, known_addresses, reports);
         let executor = Executor {
             catalog: Arc::clone(&catalog) as Arc<dyn Catalog>,
-            logs: Arc::clone(&remote) as Arc<dyn ShardLogs>,
+            logs,
             entropy: Arc::clone(&entropy),
         };
         let replicas = ReplicaController::new(
@@ -253,7 +277,7 @@ impl Namespace {
             client.clone(),
             self.name.clone(),
             Arc::clone(&catalog),
-            settings.shard_pods(&self.name, &options.namespace),
+            self.shard_pods(),
             events.clone(),
             (Arc::clone(&disks), Arc::clone(&health), Arc::clone(&remote)),
             Arc::clone(&failures),
@@ -300,6 +324,20 @@ impl Namespace {
         };
         reconcile_streams_and_pools(&streams, &pools, &metrics).await;
         Ok(())
+    }
+
+    /// `None` in another namespace than the operator's.
+    pub(crate) fn backup_args(&self) -> Option<&BackupArgs> {
+        let options = &self.process.options;
+        (options.namespace == self.name).then_some(&options.backup)
+    }
+
+    fn shard_pods(&self) -> ShardPodSettings {
+        let operator = &self.process.options.namespace;
+        ShardPodSettings {
+            bucket: self.backup_args().and_then(BackupArgs::shard_pods),
+            ..self.settings.shard_pods(&self.name, operator)
+        }
     }
 
     fn prometheus(&self) -> anyhow::Result<Option<Prometheus>> {

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use crate::autoscaling::PrometheusOptions;
+use crate::backup::BackupArgs;
 use crate::installations::Settings;
 
 #[derive(Debug)]
@@ -148,6 +149,10 @@ pub struct Options {
     /// Settings of the installation in its own namespace
     #[command(flatten)]
     pub settings: Settings,
+
+    /// The bucket of its own namespace
+    #[command(flatten)]
+    pub backup: BackupArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

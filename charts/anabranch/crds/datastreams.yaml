@@ -370,6 +370,16 @@ spec:
                 required:
                 - keyId
                 type: object
+              localRetention:
+                description: |-
+                  How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`. Older records are read
+                  from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket. Defaults to the
+                  setting of the installation.
+                maxLength: 16
+                type: string
+                x-kubernetes-validations:
+                - message: 'localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h'
+                  rule: self.matches('^[1-9][0-9]{0,4}[smhd]$')
               maxRecordSize:
                 default: 1Mi
                 description: 'Maximum size of a record''s data, without its partition key: `1Mi` to `10Mi`.'
@@ -984,7 +994,7 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded` or `SharedZone`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone` or `BackupCurrent`.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -1026,6 +1036,31 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              lostShards:
+                description: The shard IDs that each restore from a backup has skipped, the oldest first. The stream may have used them after the backup.
+                items:
+                  description: The shard IDs that one restore has skipped.
+                  properties:
+                    end:
+                      description: Index of the first shard that is not skipped.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    restore:
+                      description: Random ID of the restore, 16 hexadecimal digits.
+                      type: string
+                    start:
+                      description: Index of the first skipped shard.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                  required:
+                  - end
+                  - restore
+                  - start
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               nextReshard:
                 default: 0
                 description: Number of the next reshard.

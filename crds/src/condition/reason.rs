@@ -72,6 +72,8 @@ pub enum Reason {
     OrphanedLogs,
     /// A replicated shard would lose its majority with one zone.
     ZoneNotRedundant,
+    /// The newest complete restore point is too old, or there is none: the message says why.
+    BackupBehind,
     /// A reason written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

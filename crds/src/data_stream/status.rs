@@ -59,6 +59,10 @@ pub struct DataStreamStatus {
     /// Index of the next new shard. It only increases, so no shard ID is used twice.
     #[serde(default)]
     pub next_shard: u32,
+    /// The shard IDs that each restore from a backup has skipped, the oldest first. The stream may have used them after the backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub lost_shards: Vec<LostShards>,
     /// Number of the next reshard.
     #[serde(default)]
     pub next_reshard: u64,
@@ -78,6 +82,17 @@ pub struct DataStreamStatus {
     /// Label selector of the pods, for the `scale` subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+}
+
+/// The shard IDs that one restore has skipped.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LostShards {
+    /// Random ID of the restore, 16 hexadecimal digits.
+    pub restore: String,
+    /// Index of the first skipped shard.
+    pub start: u32,
+    /// Index of the first shard that is not skipped.
+    pub end: u32,
 }
 
 /// Observed load and last decision of the autoscaler.

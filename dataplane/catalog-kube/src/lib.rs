@@ -13,12 +13,14 @@
 
 mod account;
 mod adopt_orphans;
+mod bucket_state;
 mod cached;
 mod client;
 mod create_stream;
 mod deadline;
 mod error_text;
 mod execute;
+mod import;
 mod issuer_keys;
 mod merge_patch;
 mod object_name;
@@ -51,7 +53,7 @@ use std::time::Duration;
 
 pub use adopt_orphans::{PoolShard, RetainedShard};
 use anabranch_catalog::autoscaler::ScalingReport;
-use anabranch_catalog::{Catalog, CatalogError, RecoveryNeeded, effective_limits};
+use anabranch_catalog::{BackupReport, Catalog, CatalogError, RecoveryNeeded, effective_limits};
 use anabranch_crds::DataStream;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find};
 use anabranch_crds::data_stream::DeletionPolicy;
@@ -59,7 +61,8 @@ use anabranch_domain::catalog::{Account, Change, ObjectKey, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
 use anabranch_domain::{PodName, ShardId, StreamName};
 use anabranch_process::Clock;
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
+pub use bucket_state::{BucketState, BucketStateError, BucketStates, RunningRestore};
 pub use cached::CatalogObjects;
 pub use error_text::with_causes;
 use futures_util::future::BoxFuture;
@@ -143,6 +146,7 @@ struct Shared {
     /// Held from the validation of a change to its last write.
     write_lock: tokio::sync::Mutex<()>,
     operator_lease: Mutex<Option<operator_lease::SeenLease>>,
+    backup: ArcSwapOption<BackupReport>,
 }
 
 /// The objects, with an index of `DataStream` objects by stream name.
@@ -185,6 +189,7 @@ impl KubernetesCatalog {
             synced: watch::Sender::new(false),
             write_lock: tokio::sync::Mutex::new(()),
             operator_lease: Mutex::default(),
+            backup: ArcSwapOption::empty(),
         };
         Self {
             shared: Arc::new(shared),
@@ -563,6 +568,19 @@ impl Catalog for KubernetesCatalog {
             message: needed.message.clone(),
             is_stopped: ready.is_some_and(|it| it.reason == Reason::Unsafe),
         })
+    }
+
+    fn backup(&self) -> Option<BackupReport> {
+        self.shared.backup.load().as_deref().cloned()
+    }
+
+    fn report_backup(&self, report: BackupReport) {
+        self.shared.backup.store(Some(Arc::new(report)));
+    }
+
+    fn is_superseded(&self) -> bool {
+        let report = self.shared.backup.load();
+        report.as_ref().is_some_and(|it| it.status.is_superseded)
     }
 
     fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {

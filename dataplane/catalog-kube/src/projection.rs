@@ -13,11 +13,11 @@ use anabranch_crds::data_stream::{
 };
 use anabranch_crds::reshard::ReshardPhase;
 use anabranch_crds::stream_consumer::StreamConsumerPhase;
-use anabranch_crds::{DataStream, DesiredStream, Time};
+use anabranch_crds::{DataStream, DesiredStream, Time, labels};
 use anabranch_domain::catalog::{
-    Consumer, ConsumerStatus, FanOutSource, RecentUses, RecordDistribution, Reshard, ReshardId,
-    ReshardKind, ReshardStatus, RunningOperation, Shard, ShardStatus, Stream, StreamMode,
-    StreamStatus,
+    Consumer, ConsumerStatus, FanOutSource, LostShards, RecentUses, RecordDistribution, Reshard,
+    ReshardId, ReshardKind, ReshardStatus, RunningOperation, Shard, ShardStatus, Stream,
+    StreamMode, StreamStatus,
 };
 use anabranch_domain::{
     HashKey, HashKeyRange, PodName, ShardId, ShardUid, StreamName, StreamUid, Timestamp,
@@ -138,7 +138,9 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
         },
         next_shard: ShardId::new(next_shard)
             .map_err(|_| invalid("all shard indexes are used".to_owned()))?,
-        lost_shards: Vec::new(),
+        lost_shards: (status.lost_shards.iter().map(lost_shards))
+            .collect::<Option<_>>()
+            .ok_or_else(|| invalid("status.lostShards".to_owned()))?,
         next_reshard: ReshardId::new(next_reshard.unwrap_or(0).max(status.next_reshard)),
         epoch: shards.epoch.max(status.epoch),
         shard_count_updates: uses(&status.recent_uses.shard_count_updates),
@@ -149,6 +151,14 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
         consumers: consumers(objects, name)?,
         reshards,
         open_shards: Arc::default(),
+    })
+}
+
+fn lost_shards(lost: &anabranch_crds::data_stream::LostShards) -> Option<LostShards> {
+    Some(LostShards {
+        restore: u64::from_str_radix(&lost.restore, 16).ok()?,
+        start: ShardId::new(lost.start).ok()?,
+        end: ShardId::new(lost.end).ok()?,
     })
 }
 
@@ -486,8 +496,11 @@ fn consumers(
             problem: "invalid name".to_owned(),
         })?;
         let phase = object.status.as_ref().map(|status| status.phase);
+        let registered_at = object.annotations().get(labels::REGISTERED_AT);
+        let registered_at = registered_at.and_then(|seconds| seconds.parse::<u32>().ok());
         let consumer = Consumer {
-            created: created(object),
+            created: registered_at
+                .map_or_else(|| created(object), |it| Timestamp::from_secs(it.into())),
             status: if object.metadata.deletion_timestamp.is_some() {
                 ConsumerStatus::Deleting
             } else if phase == Some(StreamConsumerPhase::Active) {

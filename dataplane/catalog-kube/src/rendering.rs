@@ -56,7 +56,7 @@ pub(crate) fn spec(stream: &Stream) -> Value {
 /// The fields of `DataStream.status` that belong to the catalog.
 pub(crate) fn stream_status(stream: &Stream, account: &Account) -> Value {
     let closed = stream.shards.values().filter(|it| it.status.is_closed());
-    json!({
+    let mut status = json!({
         "streamUid": stream.uid.to_string(),
         "streamARN": account.stream_arn(&stream.name).to_string(),
         "streamCreationTimestamp": time(stream.created),
@@ -71,7 +71,15 @@ pub(crate) fn stream_status(stream: &Stream, account: &Account) -> Value {
         "nextShard": stream.next_shard.index(),
         "nextReshard": stream.next_reshard.number(),
         "epoch": stream.epoch,
-    })
+    });
+    if !stream.lost_shards.is_empty() {
+        let lost = stream.lost_shards.iter().map(|it| {
+            let restore = format!("{:016x}", it.restore);
+            json!({ "restore": restore, "start": it.start.index(), "end": it.end.index() })
+        });
+        status["lostShards"] = lost.collect();
+    }
+    status
 }
 
 /// `DataStream.status.recentUses`: the times of rate-limited API calls.

@@ -1,9 +1,11 @@
-//! The shard limits and the durability of all streams, from their specs.
+//! The shard limits, the durability and the local retention of all streams, from their specs.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use anabranch_catalog::effective_limits;
 use anabranch_crds::data_stream::Durability;
+use anabranch_crds::quantity;
 use anabranch_domain::ShardUid;
 use anabranch_domain::quota::ShardLimits;
 
@@ -32,5 +34,20 @@ impl KubernetesCatalog {
         let shards = asynchronous.flat_map(|(name, _)| view.objects.shards_of(name));
         let shards = shards.filter_map(|shard| projection::shard(shard).ok());
         shards.map(|shard| shard.uid).collect()
+    }
+
+    /// The shards of streams with `localRetention`.
+    pub fn local_retentions(&self) -> HashMap<ShardUid, Duration> {
+        let view = self.shared.view();
+        let mut retentions = HashMap::new();
+        for (name, stream) in &view.objects.streams {
+            let text = stream.spec.local_retention.as_deref();
+            if let Some(retention) = text.and_then(quantity::duration) {
+                let shards = view.objects.shards_of(name);
+                let uids = shards.filter_map(|shard| shard.spec.uid.parse::<ShardUid>().ok());
+                retentions.extend(uids.map(|uid| (uid, retention)));
+            }
+        }
+        retentions
     }
 }

@@ -5,6 +5,7 @@
 //! Kubernetes API) apply the same rules. Invariant: a snapshot is durable before readers see it.
 
 pub mod autoscaler;
+mod backup_report;
 mod changes;
 mod local;
 pub mod manifests;
@@ -21,6 +22,7 @@ use anabranch_domain::{PodName, Timestamp};
 use anabranch_store::StoreError;
 pub use autoscaler::Autoscaler;
 use autoscaler::ScalingReport;
+pub use backup_report::{BackupReport, BackupState};
 pub use changes::{StreamChange, stream_changes};
 use futures_util::future::BoxFuture;
 pub use local::LocalCatalog;
@@ -91,6 +93,18 @@ pub trait Catalog: Send + Sync + 'static {
 
     /// Takes a report of the autoscaler in this process. `None` if it does not scale the stream.
     fn report_scaling(&self, _stream: &Stream, _report: Option<ScalingReport>) {}
+
+    /// The last report of the backup. `None` without a bucket.
+    fn backup(&self) -> Option<BackupReport> {
+        None
+    }
+
+    fn report_backup(&self, _report: BackupReport) {}
+
+    /// Whether the backup was restored elsewhere, so that puts must fail. Cheap. A single server exits instead.
+    fn is_superseded(&self) -> bool {
+        false
+    }
 }
 
 /// Why a change failed.

@@ -40,6 +40,7 @@ pub struct RemoteShards {
 pub(crate) struct Connection {
     url: String,
     client: Client,
+    pub(crate) channel: Channel,
     pub(crate) appends: PodAppender,
 }
 
@@ -150,13 +151,15 @@ impl RemoteShards {
             return Ok(Arc::clone(known));
         }
         let endpoint = anabranch_net::grpc::endpoint(url.clone())?;
-        let client = ShardServiceClient::new(self.connector.connect_lazy(endpoint))
+        let channel = self.connector.connect_lazy(endpoint);
+        let client = ShardServiceClient::new(channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let connection = Arc::new(Connection {
             url,
             appends: PodAppender::new(client.clone()),
             client,
+            channel,
         });
         clients.insert(pod.clone(), Arc::clone(&connection));
         Ok(connection)

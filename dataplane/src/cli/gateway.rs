@@ -82,6 +82,10 @@ pub(super) struct GatewayArgs {
     /// Secret of an access key. If its entries `accessKeyId` and `secretAccessKey` are missing, the gateway generates them
     #[arg(long, value_name = "SECRET", env = "ANABRANCH_GENERATE_CREDENTIALS")]
     generate_credentials: Option<String>,
+
+    /// Follow the operator's reports on the backup: show them in the status, and refuse puts after a restore elsewhere
+    #[arg(long, env = "ANABRANCH_FOLLOW_BACKUP")]
+    follow_backup: bool,
 }
 
 #[derive(Debug, Args)]
@@ -132,6 +136,7 @@ pub(super) fn run(args: GatewayArgs) -> Result<Outcome, Failure> {
         default_replication_factor: args.default_replication_factor,
         state_dir: args.state_dir,
         token_key_file: args.token_key_file,
+        follows_backup: args.follow_backup,
         generate_token_key: args.generate_token_key,
         generate_credentials: args.generate_credentials,
         web_identity: args.access.web_identity(),

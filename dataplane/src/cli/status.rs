@@ -9,7 +9,7 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_status::shapes::{
-    Autoscaling, Consumer, Lag, Level, Pipe, PodList, Rates, ScheduledWindow, ShardStatus,
+    Autoscaling, Backup, Consumer, Lag, Level, Pipe, PodList, Rates, ScheduledWindow, ShardStatus,
     StreamDetails, StreamList, StreamStatus,
 };
 use anabranch_wire::Timestamp;
@@ -93,7 +93,8 @@ async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure>
         return Ok(if as_json {
             format!("{:#}", json!(list))
         } else {
-            overview(list.streams)
+            let parts = [Some(overview(list.streams)), list.backup.map(backup)];
+            parts.into_iter().flatten().collect::<Vec<_>>().join("\n\n")
         });
     };
     let input = json!({ "StreamName": stream });
@@ -142,6 +143,19 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
     }
     let left_out = group_digits(left_out as u64);
     format!("{text}\n… and {left_out} more; `--output json` shows all")
+}
+
+fn backup(backup: Backup) -> String {
+    let age = (backup.age_seconds).map_or("none".to_owned(), |it| {
+        format!("{} s ago", group_digits(it))
+    });
+    match backup.error {
+        Some(error) => format!(
+            "warning: Newest restore point: {age}. {}",
+            Destination::stdout().field(&error)
+        ),
+        None => format!("Newest restore point: {age}"),
+    }
 }
 
 fn describe(details: &StreamDetails) -> String {

@@ -69,6 +69,14 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     process.spawn_background(async move { followed.follow().await });
     let (followed, asked) = (Arc::clone(&catalog), client.clone());
     process.spawn_background(async move { followed.follow_operator(asked).await });
+    if options.follows_backup {
+        let states =
+            anabranch_catalog_kube::BucketStates::new(client.clone(), &options.cluster.namespace);
+        process.spawn_background(super::backup::follow_reports(
+            states,
+            Arc::clone(&catalog) as _,
+        ));
+    }
     process.spawn_background(save_catalog(state_cache.clone(), Arc::clone(&catalog)));
     maintain(&services, &process);
 

@@ -53,6 +53,8 @@ pub struct GatewayOptions {
     pub generate_token_key: Option<String>,
     /// A Secret in which a missing access key is generated.
     pub generate_credentials: Option<String>,
+    /// Whether the installation has a bucket.
+    pub follows_backup: bool,
     pub web_identity: WebIdentityOptions,
     /// Whether clients can use the DynamoDB API.
     pub tables: bool,

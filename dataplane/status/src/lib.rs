@@ -7,6 +7,7 @@
 //! **Invariant:** this crate only reads. The console and `anabranch status` show the same sentences, because both come from
 //! here.
 
+mod backup;
 mod details;
 mod health;
 mod history;
@@ -29,6 +30,7 @@ use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
 use anabranch_shard_api::ShardClient;
+pub use backup::describe_backup;
 pub use details::describe_stream;
 pub use history::{HistoryRange, describe_history};
 pub use overview::{consider_possible_consumers, consumers, list_streams};
@@ -69,6 +71,7 @@ impl Sources<'_> {
         problems.extend(servers::unknown_keys(self.snapshot, self.keys));
         let mut shared = servers::of_tables(self.snapshot, &problems, readers.unavailable);
         shared.extend(self.catalog.is_operator_down().then(servers::operator_down));
+        shared.extend((self.catalog.backup()).and_then(|it| backup::problem(&it, self.now)));
         Servers { problems, shared }
     }
 

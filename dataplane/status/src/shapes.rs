@@ -113,6 +113,18 @@ pub struct WorstConsumer {
 pub struct StreamList {
     pub now: u64,
     pub streams: Vec<StreamStatus>,
+    /// `None` without a bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Backup {
+    /// Of the newest complete restore point, if there is one.
+    pub age_seconds: Option<u64>,
+    /// Why the backup is behind, if it is.
+    pub error: Option<String>,
 }
 
 /// Everything about one stream.

@@ -51,6 +51,7 @@ fn severity(condition: &Condition) -> Severity {
         | Type::Valid
         | Type::MetricsAvailable
         | Type::ScheduleValid
+        | Type::BackupCurrent
         | Type::Reconciled => ConditionStatus::True,
         Type::Progressing | Type::Unrecognised => return Severity::Normal,
         Type::Degraded

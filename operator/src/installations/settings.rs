@@ -269,6 +269,7 @@ impl Settings {
             encryption_keys_secret: self.encryption_keys_secret.clone(),
             log_format: self.log_format,
             internal_tls: tls,
+            bucket: None,
             defaults: self.pod_defaults.clone(),
             args: self.shard_args(),
         }

@@ -246,6 +246,7 @@ mod tests {
             encryption_keys_secret: None,
             log_format: LogFormat::Json,
             internal_tls: None,
+            bucket: None,
             defaults: PodDefaults {
                 pod_labels: serde_json::from_value(
                     json!({ "app.kubernetes.io/part-of": "anabranch", "team": "all" }),

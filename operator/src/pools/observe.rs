@@ -7,7 +7,7 @@ use anabranch_catalog_kube::{KubernetesCatalog, PoolShard};
 use anabranch_crds::ShardPool;
 use anabranch_crds::labels::POOL;
 use anabranch_domain::ShardUid;
-use anabranch_domain::catalog::{ShardStatus, Stream};
+use anabranch_domain::catalog::{ShardStatus, Stream, StreamStatus};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
@@ -192,6 +192,8 @@ fn placed_shard(it: PoolShard, of: Option<&PoolStream<'_>>, load: u64) -> Option
         factor: of.map_or(assigned_count, |of| of.factor),
         stage: match known {
             Some((_, ShardStatus::Creating, _)) => ShardStage::Creating,
+            // A restored stream has open and closed shards before it has logs.
+            Some((stream, ..)) if stream.status == StreamStatus::Creating => ShardStage::Creating,
             Some((stream, ..)) if stream.is_serving() => ShardStage::Serving,
             _ => ShardStage::Retained,
         },

@@ -30,7 +30,9 @@ pub async fn without_used_children(
 ) -> (Vec<(ShardUid, Vec<PodName>)>, Vec<Held>) {
     let placed: HashSet<_> = placements.iter().map(|(uid, _)| *uid).collect();
     let mut parents = BTreeMap::new();
-    for stream in catalog.streams.values().filter(|_| !placed.is_empty()) {
+    // The parents in a stream that is being restored are closed, and their children have no logs.
+    let serving = catalog.streams.values().filter(|it| it.is_serving());
+    for stream in serving.filter(|_| !placed.is_empty()) {
         let shards = stream.shards.values();
         for child in shards.filter(|it| it.replicas.is_empty() && placed.contains(&it.uid)) {
             for parent in child.parents().filter_map(|id| stream.shards.get(&id)) {

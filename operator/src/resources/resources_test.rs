@@ -32,6 +32,7 @@ fn pods() -> ShardPodSettings {
         encryption_keys_secret: Some("keys".to_owned()),
         log_format: LogFormat::Json,
         internal_tls: None,
+        bucket: None,
         defaults: PodDefaults::default(),
         args: vec!["--no-limits".to_owned()],
     }

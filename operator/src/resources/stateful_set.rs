@@ -31,9 +31,20 @@ pub struct ShardPodSettings {
     pub log_format: LogFormat,
     /// `None` without TLS between pods.
     pub internal_tls: Option<MountedTls>,
+    pub bucket: Option<PodBucketSettings>,
     pub defaults: PodDefaults,
     /// Additional flags.
     pub args: Vec<String>,
+}
+
+/// How shard pods reach the bucket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PodBucketSettings {
+    pub args: Vec<String>,
+    /// Secret with `accessKeyId` and `secretAccessKey`.
+    pub keys_secret: Option<String>,
+    /// The Secret and the entry with the CA.
+    pub ca: Option<(String, String)>,
 }
 
 /// Certificates for TLS between pods.
@@ -49,6 +60,7 @@ pub struct MountedTls {
 const NODE: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
 const KEYS_DIR: &str = "/etc/anabranch/encryption";
+const BUCKET_CA_DIR: &str = "/etc/anabranch/object-store";
 const CERTIFICATES_DIR: &str = "/etc/anabranch/internal-tls";
 
 /// The `StatefulSet` with `replicas` pods. New volumes have the size `size`. Pods start in parallel, and the operator
@@ -119,13 +131,53 @@ fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
     let ids = ["runAsUser", "runAsGroup", "fsGroup"];
     let mut security = settings.defaults.security_context(&ids);
     security["fsGroupChangePolicy"] = Value::from("OnRootMismatch");
-    json!({
+    let mut pod = json!({
         "serviceAccountName": settings.service_account,
         "terminationGracePeriodSeconds": 30,
         "securityContext": security,
         "containers": [container(pool, settings)],
         "volumes": volumes,
-    })
+    });
+    if let Some(bucket) = &settings.bucket {
+        add_bucket(&mut pod, bucket);
+    }
+    pod
+}
+
+fn add_bucket(pod: &mut Value, bucket: &PodBucketSettings) {
+    let container = &mut pod["containers"][0];
+    for arg in &bucket.args {
+        add(&mut container["args"], json!(arg));
+    }
+    if let Some(secret) = &bucket.keys_secret {
+        for (name, key) in [
+            ("ANABRANCH_OBJECT_STORE_ACCESS_KEY_ID", "accessKeyId"),
+            (
+                "ANABRANCH_OBJECT_STORE_SECRET_ACCESS_KEY",
+                "secretAccessKey",
+            ),
+        ] {
+            let from = json!({ "secretKeyRef": { "name": secret, "key": key } });
+            add(
+                &mut container["env"],
+                json!({ "name": name, "valueFrom": from }),
+            );
+        }
+    }
+    if let Some((secret, key)) = &bucket.ca {
+        let name = "object-store-ca";
+        add(
+            &mut container["args"],
+            json!(format!("--{name}={BUCKET_CA_DIR}/ca.crt")),
+        );
+        let mount = json!({ "name": name, "mountPath": BUCKET_CA_DIR, "readOnly": true });
+        add(&mut container["volumeMounts"], mount);
+        let secret = json!({ "secretName": secret, "items": [{ "key": key, "path": "ca.crt" }] });
+        add(
+            &mut pod["volumes"],
+            json!({ "name": name, "secret": secret }),
+        );
+    }
 }
 
 fn tls_volume(tls: &MountedTls) -> Value {

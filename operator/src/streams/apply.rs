@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find, record};
 use anabranch_crds::data_stream::{AutoscalingStatus, DataStreamStatus, StreamCounts, StreamPhase};
@@ -281,6 +282,9 @@ async fn patch_status(
         record(&mut conditions, update, object.metadata.generation, now);
     }
     streams.recovery.amend(object, &mut conditions, now);
+    let (backup, created) = (streams.catalog.backup(), stream.map(|it| it.created));
+    let at = (object.metadata.generation, now);
+    crate::backup::amend(&mut conditions, backup.as_ref(), created, at);
     let previous = object.status.clone().unwrap_or_default();
     let mut status = json!({});
     if streams.recovery.ends_empty_start(object) {

@@ -18,15 +18,18 @@ use anabranch_domain::{StreamUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, watch};
 use tracing::warn;
 
-use super::{Catalog, CatalogError};
+use super::{BackupReport, Catalog, CatalogError};
 use crate::autoscaler::ScalingReport;
 use crate::local::object::{StreamNames, key_on_disk};
+
+/// Bounds the size of a commit.
+const IMPORTED_AT_ONCE: usize = 1_000;
 
 pub struct LocalCatalog {
     state: Arc<State>,
@@ -39,6 +42,7 @@ struct State {
     newest: ArcSwap<Snapshot>,
     version: watch::Sender<u64>,
     scaling: std::sync::Mutex<HashMap<StreamUid, ScalingReport>>,
+    backup: ArcSwapOption<BackupReport>,
     /// Held from the validation of a change until its snapshot is published.
     change_lock: Mutex<()>,
 }
@@ -69,11 +73,30 @@ impl LocalCatalog {
             newest: ArcSwap::from_pointee(snapshot),
             version,
             scaling: std::sync::Mutex::default(),
+            backup: ArcSwapOption::empty(),
             change_lock: Mutex::new(()),
         };
         Ok(Self {
             state: Arc::new(state),
         })
+    }
+
+    /// Writes the catalog of a restore into a store that has none.
+    pub async fn import(store: &dyn Store, catalog: &Snapshot) -> Result<(), StoreError> {
+        commit(store, write_set(catalog, catalog, &[ObjectKey::Account])).await?;
+        for (name, stream) in &catalog.streams {
+            let shards = stream.shards.keys();
+            let consumers = stream.consumers.keys();
+            let reshards = stream.reshards.keys();
+            let mut objects = vec![ObjectKey::Stream(name.clone())];
+            objects.extend(shards.map(|id| ObjectKey::Shard(name.clone(), *id)));
+            objects.extend(consumers.map(|it| ObjectKey::Consumer(name.clone(), it.clone())));
+            objects.extend(reshards.map(|id| ObjectKey::Reshard(name.clone(), *id)));
+            for objects in objects.chunks(IMPORTED_AT_ONCE) {
+                commit(store, write_set(catalog, catalog, objects)).await?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -126,6 +149,14 @@ impl Catalog for LocalCatalog {
 
     fn opened_at(&self) -> Option<Timestamp> {
         Some(self.state.opened_at)
+    }
+
+    fn backup(&self) -> Option<BackupReport> {
+        self.state.backup.load().as_deref().cloned()
+    }
+
+    fn report_backup(&self, report: BackupReport) {
+        self.state.backup.store(Some(Arc::new(report)));
     }
 
     fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {

@@ -131,6 +131,7 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
     Ok(StreamList {
         now: now.as_millis(),
         streams,
+        backup: (services.catalog.backup()).map(|it| anabranch_status::describe_backup(&it, now)),
     })
 }
 

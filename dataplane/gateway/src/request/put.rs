@@ -152,6 +152,11 @@ pub(crate) async fn store(
     encryption_key: Option<Arc<RecordKey>>,
     records: Vec<KeyedRecord>,
 ) -> Result<Vec<Outcome>, ApiError> {
+    if services.catalog.is_superseded() {
+        let text =
+            "The backup of this installation was restored elsewhere. Send the records there.";
+        return Err(ApiError::new(ErrorKind::InternalFailure, text));
+    }
     let outcomes = routing::put(services, sender, stream, encryption_key, records).await;
     outcomes.map_err(|DeletedDuringPut| {
         let account = services.snapshot().account.id;

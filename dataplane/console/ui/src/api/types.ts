@@ -229,9 +229,11 @@ export type PodList = {
   FaultCount: number;
 };
 
+export type Backup = { AgeSeconds: number | null; Error: string | null };
+
 /** The operations that the console calls: what each takes and returns. */
 export type Operations = {
-  ListStreamStatus: [Record<string, never>, { Now: number; Streams: StreamStatus[] }];
+  ListStreamStatus: [Record<string, never>, { Now: number; Streams: StreamStatus[]; Backup?: Backup }];
   DescribeStreamStatus: [{ StreamName: string }, StreamDetails];
   DescribeStreamHistory: [{ StreamName: string; Start?: number; End?: number }, StreamHistory];
   DescribeShardStatus: [{ StreamName: string; ShardId: string }, ShardDetails];

@@ -36,7 +36,7 @@ export function StreamsPage() {
         <SearchBox value={search} />
       </Heading>
       {error && <ErrorNotice error={error} />}
-      {data && <Totals streams={data.Streams} />}
+      {data && <Totals streams={data.Streams} backup={data.Backup} />}
       {data?.Streams.length === 0 && <NoStreams />}
       {data && data.Streams.length > 0 && <StreamTable streams={streams} order={orderOf(sort)} onOrder={changeOrder} />}
       {search && data && (

@@ -1,13 +1,13 @@
 /** One line about all streams. */
 
-import type { StreamStatus } from '../api/types';
+import type { Backup, StreamStatus } from '../api/types';
 import { bytesPerSecond, duration, plural, recordsPerSecond } from '../format';
 import { to } from '../router';
 
 const sum = (streams: StreamStatus[], value: (stream: StreamStatus) => number) =>
   streams.reduce((total, stream) => total + value(stream), 0);
 
-export function Totals({ streams }: { streams: StreamStatus[] }) {
+export function Totals({ streams, backup }: { streams: StreamStatus[]; backup: Backup | undefined }) {
   const throttled = sum(streams, (it) => it.ThrottledRecords);
   let slowest: StreamStatus | undefined;
   for (const stream of streams) {
@@ -38,6 +38,14 @@ export function Totals({ streams }: { streams: StreamStatus[] }) {
         <li>
           slowest consumer <a href={to('streams', slowest.StreamName, 'consumers')}>{worst.ConsumerName}</a>,{' '}
           {duration(worst.Lag.Seconds)} behind
+        </li>
+      )}
+      {backup && (
+        <li title={backup.Error ?? undefined}>
+          newest restore point{' '}
+          <b class={backup.Error ? 'text-Warning' : undefined}>
+            {backup.AgeSeconds === null ? 'none' : `${duration(backup.AgeSeconds)} ago`}
+          </b>
         </li>
       )}
     </ul>

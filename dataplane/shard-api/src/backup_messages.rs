@@ -1,0 +1,82 @@
+//! Converts the messages of `backup.proto`.
+
+use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::{ShardId, Timestamp};
+
+use crate::messages::{Malformed, uid_from};
+use crate::proto as pb;
+
+pub fn end_to(end: &ShardEnd) -> pb::ShardEnd {
+    pb::ShardEnd {
+        start_index: end.start_index,
+        start_ordinal: end.start_ordinal,
+        expired_before_ms: end.expired_before.as_millis(),
+        end_index: end.end_index,
+        next_ordinal: end.next_ordinal,
+        last_arrival_ms: end.last_arrival.as_millis(),
+        is_closed: end.is_closed,
+        epoch: end.epoch,
+        children: end.children.iter().map(|child| child.index()).collect(),
+    }
+}
+
+pub fn end_from(end: Option<pb::ShardEnd>) -> Result<ShardEnd, Malformed> {
+    let end = end.ok_or(Malformed("end"))?;
+    let children: Result<_, _> = end.children.into_iter().map(ShardId::new).collect();
+    Ok(ShardEnd {
+        start_index: end.start_index,
+        start_ordinal: end.start_ordinal,
+        expired_before: Timestamp::from_millis(end.expired_before_ms),
+        end_index: end.end_index,
+        next_ordinal: end.next_ordinal,
+        last_arrival: Timestamp::from_millis(end.last_arrival_ms),
+        is_closed: end.is_closed,
+        epoch: end.epoch,
+        children: children.map_err(|_| Malformed("end.children"))?,
+    })
+}
+
+pub fn request_to(request: &TailRequest) -> pb::UploadTailRequest {
+    let shards = request.shards.iter().map(|(uid, end_index)| pb::BackedUp {
+        uid: uid.to_bytes().to_vec().into(),
+        end_index: *end_index,
+    });
+    pb::UploadTailRequest {
+        generation: request.generation,
+        round: request.round,
+        shards: shards.collect(),
+    }
+}
+
+pub fn request_from(request: &pb::UploadTailRequest) -> Result<TailRequest, Malformed> {
+    let shards = request.shards.iter();
+    let shards = shards.map(|it| Ok((uid_from(&it.uid)?, it.end_index)));
+    Ok(TailRequest {
+        generation: request.generation,
+        round: request.round,
+        shards: shards.collect::<Result<_, Malformed>>()?,
+    })
+}
+
+pub fn report_to(report: TailReport) -> pb::UploadTailResponse {
+    let shards = report.into_iter().map(|(uid, end)| pb::UploadedShard {
+        uid: uid.to_bytes().to_vec().into(),
+        end: end.as_ref().ok().map(end_to),
+        error: end.err().unwrap_or_default(),
+    });
+    pb::UploadTailResponse {
+        shards: shards.collect(),
+    }
+}
+
+pub fn report_from(response: pb::UploadTailResponse) -> Result<TailReport, Malformed> {
+    let shards = response.shards.into_iter().map(|it| {
+        let end = match it.end {
+            Some(end) => Ok(end_from(Some(end))?),
+            None => Err(it.error),
+        };
+        Ok((uid_from(&it.uid)?, end))
+    });
+    shards.collect()
+}

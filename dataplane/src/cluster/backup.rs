@@ -1,0 +1,221 @@
+//! A shard pod's part in backup and restore: it uploads only while its installation owns the prefix, and serves the operator's calls.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_backup::owners::{self, Standing};
+use anabranch_backup::restore::chunk_entries;
+use anabranch_catalog::Catalog;
+use anabranch_catalog_kube::{BucketState, BucketStates};
+use anabranch_domain::ReplicaId;
+use anabranch_net::MESSAGE_BYTES_MAX;
+use anabranch_shard::{ServedShards, ShardManifest, ShardServer, Tier, upload_tail};
+use anabranch_shard_api::proto::backup_service_server::{BackupService, BackupServiceServer};
+use anabranch_shard_api::proto::refused::Reason;
+use anabranch_shard_api::{KeyFile, Malformed, backup_messages, messages, proto as pb, refused};
+use anabranch_state::{Replay, ShardLog};
+use anyhow::{Context as _, ensure};
+use futures_util::TryStreamExt as _;
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::{Request, Response, Status};
+use tracing::debug;
+
+use super::ShardOptions;
+
+/// Between two listings of the owners. The operator lists them in each round, but it may be down.
+const OWNER_INTERVAL: Duration = Duration::from_mins(1);
+/// The same, until the installation is the owner.
+const WAITING_INTERVAL: Duration = Duration::from_secs(5);
+const NOT_CLAIMED: &str = "the operator has not claimed the prefix for all shard pods";
+
+/// The URL of the flag, in the spelling of the operator.
+fn bucket_url(flag: Option<&str>) -> String {
+    flag.unwrap_or_default().trim_end_matches('/').to_owned()
+}
+
+/// Pauses and resumes uploads and local trims, until it is dropped. A bucket that does not respond changes nothing.
+async fn follow_owner(states: BucketStates, url: String, tier: Arc<Tier>) {
+    let (sender, mut claims) = watch::channel(None);
+    let following = states.follow(|state: BucketState| {
+        let is_usable =
+            state.url == url && state.is_on_all_pods && !state.report.status.is_superseded;
+        let claim = state.claim.filter(|_| is_usable);
+        sender.send_if_modified(|known| std::mem::replace(known, claim) != claim);
+    });
+    let checking = async {
+        loop {
+            let claim = *claims.borrow_and_update();
+            let standing = match claim {
+                Some(claim) => owners::standing(tier.bucket(), &claim).await,
+                None => Ok(Standing::Unclaimed),
+            };
+            match &standing {
+                Ok(Standing::Owner) => tier.pause(None),
+                Ok(Standing::Unclaimed) => tier.pause(Some(NOT_CLAIMED.to_owned())),
+                Ok(_) => tier.pause(Some("the prefix has another owner".to_owned())),
+                Err(failure) => debug!(%failure, "owners of the prefix not listed, retrying"),
+            }
+            let is_waiting = matches!(standing, Ok(Standing::Unclaimed) | Err(_));
+            let pause = if is_waiting {
+                WAITING_INTERVAL
+            } else {
+                OWNER_INTERVAL
+            };
+            let _ = timeout(pause, claims.changed()).await;
+        }
+    };
+    tokio::join!(following, checking);
+}
+
+/// Gives a gateway the operator's reports, until it is dropped.
+pub(super) async fn follow_reports(states: BucketStates, catalog: Arc<dyn Catalog>) {
+    states
+        .follow(|state| catalog.report_backup(state.report))
+        .await;
+}
+
+pub(super) struct BackupServer {
+    served: Arc<ServedShards>,
+    manifest: Arc<ShardManifest>,
+    keys: Arc<KeyFile>,
+    own: ReplicaId,
+    /// Empty without a bucket.
+    url: String,
+    /// A repeated call must not replay beside the first one.
+    replaying: Mutex<()>,
+}
+
+type RpcResult<T> = Result<Response<T>, Status>;
+
+impl BackupServer {
+    /// Pauses the uploads, and starts the task that resumes them. Call it before the first round of tiered storage.
+    pub(super) async fn start(
+        options: &ShardOptions,
+        shards: &ShardServer,
+        (tasks, ends): (&TaskTracker, &CancellationToken),
+    ) -> anyhow::Result<BackupServiceServer<Self>> {
+        let url = bucket_url(options.storage.bucket.object_store.as_deref());
+        if let Some(tier) = shards.served.registry.tier() {
+            tier.pause(Some(NOT_CLAIMED.to_owned()));
+            let states = BucketStates::new(super::client().await?, &options.cluster.namespace);
+            let following = follow_owner(states, url.clone(), Arc::clone(tier));
+            tasks.spawn(ends.clone().run_until_cancelled_owned(following));
+        }
+        let server = Self {
+            served: Arc::clone(&shards.served),
+            manifest: Arc::clone(&shards.manifest),
+            keys: Arc::clone(&shards.keys),
+            own: shards.own.clone(),
+            url,
+            replaying: Mutex::default(),
+        };
+        Ok(BackupServiceServer::new(server).max_decoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    /// The manifest comes last, so that no request finds the shard empty.
+    async fn adopt(&self, request: pb::AdoptArchivedRequest) -> anyhow::Result<()> {
+        let (registry, end) = (
+            &self.served.registry,
+            backup_messages::end_from(request.end)?,
+        );
+        ensure!(registry.tier().is_some(), "the pod has no bucket");
+        let shard_ref = messages::shard_from(request.shard.as_ref())?;
+        let (uid, shard) = (shard_ref.uid, request.shard.unwrap_or_default());
+        let bootstrap = messages::bootstrap_from(&shard, &self.own)?;
+        if self.manifest.has(uid) {
+            return Ok(());
+        }
+        registry.register(uid, shard_ref.initial_state(), bootstrap);
+        if let Err(error) = registry
+            .adopt_archived(uid, shard_ref.initial_state(), &end)
+            .await
+        {
+            // A background task may have started the shard with an empty log.
+            registry.destroy(uid).await?;
+            return Err(error.into());
+        }
+        Ok(self.manifest.add(uid, shard).await?)
+    }
+
+    async fn replay(&self, request: pb::ReplayStateRequest) -> anyhow::Result<()> {
+        let tier = self
+            .served
+            .registry
+            .tier()
+            .context("the pod has no bucket")?;
+        let shard = messages::shard_from(request.shard.as_ref())?;
+        ensure!(
+            self.manifest.has(shard.uid),
+            "the pod has no replica of the shard"
+        );
+        let source = messages::uid_from(&request.source_uid)?;
+        let end = backup_messages::end_from(request.source_end)?;
+        let log = ShardLog::new(self.served.handle(shard.borrowed()));
+        if !request.key_id.is_empty() {
+            let key = self.keys.encryption_key(&request.key_id.parse()?);
+            let missing = || format!("the pod has no encryption key {}", request.key_id);
+            log.set_encryption_key(Some(key.with_context(missing)?));
+        }
+        let (_one_at_a_time, ring) = (self.replaying.lock().await, self.keys.ring());
+        let mut replay = Replay::begin(&log, &ring).await?;
+        let mut chunks = pin!(chunk_entries(tier.bucket(), source, &end));
+        while let Some(entries) = chunks.try_next().await? {
+            for entry in &entries {
+                replay.add(entry).await?;
+            }
+        }
+        Ok(replay.finish().await?)
+    }
+}
+
+fn control_response(result: anyhow::Result<()>) -> Response<pb::ControlResponse> {
+    let refused = result
+        .err()
+        .map(|error| refused(Reason::Failed, format!("{error:#}")));
+    Response::new(pb::ControlResponse { refused })
+}
+
+#[tonic::async_trait]
+impl BackupService for BackupServer {
+    async fn describe_bucket(
+        &self,
+        _: Request<pb::DescribeBucketRequest>,
+    ) -> RpcResult<pb::DescribeBucketResponse> {
+        // A log that cannot be loaded may have such records.
+        let has_sole_copies = !self.url.is_empty()
+            && (self.served.registry.has_records_only_in_bucket().await).unwrap_or(true);
+        Ok(Response::new(pb::DescribeBucketResponse {
+            url: self.url.clone(),
+            has_sole_copies,
+            key_fingerprints: self.keys.fingerprints(),
+        }))
+    }
+
+    async fn upload_tail(
+        &self,
+        request: Request<pb::UploadTailRequest>,
+    ) -> RpcResult<pb::UploadTailResponse> {
+        let request = backup_messages::request_from(request.get_ref());
+        let request = request.map_err(|it: Malformed| Status::invalid_argument(it.to_string()))?;
+        let report = upload_tail(&self.served.registry, self.own.pod.as_str(), &request).await;
+        Ok(Response::new(backup_messages::report_to(report)))
+    }
+
+    async fn adopt_archived(
+        &self,
+        request: Request<pb::AdoptArchivedRequest>,
+    ) -> RpcResult<pb::ControlResponse> {
+        Ok(control_response(self.adopt(request.into_inner()).await))
+    }
+
+    async fn replay_state(
+        &self,
+        request: Request<pb::ReplayStateRequest>,
+    ) -> RpcResult<pb::ControlResponse> {
+        Ok(control_response(self.replay(request.into_inner()).await))
+    }
+}

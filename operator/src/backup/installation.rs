@@ -1,0 +1,198 @@
+//! A namespace, as a round of the backup sees it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anabranch_backup::{Installation, Resources};
+use anabranch_catalog::Catalog as _;
+use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
+use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::catalog::{Snapshot, StreamStatus};
+use anabranch_domain::{PodName, StreamUid};
+use anabranch_shard_api::RemoteShards;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
+
+use super::{manifests, secrets};
+
+/// A round asks about a deleted stream within seconds, unless the bucket is down. The chunks of a forgotten one stay.
+const DELETED_MAX: usize = 100_000;
+
+pub(super) struct ClusterInstallation {
+    pub(super) client: kube::Client,
+    pub(super) namespace: String,
+    pub(super) catalog: Arc<KubernetesCatalog>,
+    pub(super) pods: Arc<RemoteShards>,
+    pub(super) has_recovery_key: bool,
+    pub(super) keys_secret: Option<String>,
+    pub(super) observed: Mutex<Observed>,
+}
+
+#[derive(Default)]
+pub(super) struct Observed {
+    deleted: HashSet<StreamUid>,
+    pub(super) key_fingerprints: BTreeSet<String>,
+}
+
+impl ClusterInstallation {
+    pub(super) fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes the streams whose records are being deleted. One that retains them just leaves the catalog. Runs until dropped.
+    pub(super) async fn follow_deletions(&self) {
+        let mut versions = self.catalog.subscribe();
+        loop {
+            let snapshot = self.catalog.snapshot();
+            let deleting = snapshot
+                .streams
+                .values()
+                .filter(|it| it.status == StreamStatus::Deleting);
+            {
+                let deleted = &mut self.observed().deleted;
+                if deleted.len() > DELETED_MAX {
+                    deleted.clear();
+                }
+                deleted.extend(deleting.map(|it| it.uid));
+            }
+            if versions.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// The deletion of a namespace deletes its streams. No point may record that.
+    async fn check_namespace(&self) -> Result<(), String> {
+        let namespaces = kube::Api::<Namespace>::all(self.client.clone());
+        let found = namespaces.get_metadata(&self.namespace).await;
+        match found
+            .map_err(|it| with_causes(&it))?
+            .metadata
+            .deletion_timestamp
+        {
+            Some(_) => Err("the namespace is being deleted".to_owned()),
+            None => Ok(()),
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Installation for ClusterInstallation {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        self.catalog.snapshot()
+    }
+
+    async fn resources(&self) -> Result<Resources, String> {
+        let (client, namespace) = (&self.client, &self.namespace);
+        let mut streams = self.catalog.data_streams();
+        streams.retain(|it| self.catalog.owns_stream_name(&it.name_any()));
+        for object in &streams {
+            let (name, status) = (object.name_any(), object.status.as_ref());
+            let has_shards = status.is_some_and(|it| it.stream_uid.is_some());
+            if has_shards
+                && object.metadata.deletion_timestamp.is_none()
+                && self.catalog.stream_of(&name).is_none()
+            {
+                return Err(format!(
+                    "the objects of the DataStream {name} are inconsistent"
+                ));
+            }
+        }
+        let manifests = manifests::read(client, namespace, &streams).await;
+        let mut resources = Resources {
+            manifests: manifests.map_err(|it| with_causes(&it))?,
+            key_fingerprints: self.observed().key_fingerprints.iter().cloned().collect(),
+            ..Resources::default()
+        };
+        if self.has_recovery_key {
+            let read = secrets::read(
+                client,
+                namespace,
+                self.keys_secret.as_deref(),
+                &resources.manifests,
+            );
+            resources.secrets = read.await.map_err(|it| with_causes(&it))?;
+        }
+        Ok(resources)
+    }
+
+    /// Asks all replicas, because any may lead. It does not wait for a pod whose shards others have uploaded.
+    async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport {
+        let asked: HashMap<_, _> = request.shards.iter().copied().collect();
+        let mut by_pod = BTreeMap::<PodName, Vec<_>>::new();
+        for stream in catalog.streams.values() {
+            let voters = self.catalog.reported_voters(&stream.name);
+            for shard in stream.shards.values() {
+                let Some(&end) = asked.get(&shard.uid) else {
+                    continue;
+                };
+                let leaving = voters.get(&shard.id).into_iter().flatten();
+                for pod in shard
+                    .replicas
+                    .iter()
+                    .chain(leaving)
+                    .collect::<BTreeSet<_>>()
+                {
+                    by_pod
+                        .entry(pod.clone())
+                        .or_default()
+                        .push((shard.uid, end));
+                }
+            }
+        }
+        let (generation, round) = (request.generation, request.round);
+        let mut calls = FuturesUnordered::new();
+        for (pod, shards) in by_pod {
+            calls.push(async move {
+                let request = TailRequest {
+                    generation,
+                    round,
+                    shards,
+                };
+                let report = self.pods.upload_tail(&pod, &request).await;
+                let failed = |error: String| {
+                    request
+                        .shards
+                        .iter()
+                        .map(|(uid, _)| (*uid, Err(error.clone())))
+                        .collect()
+                };
+                (pod, report.unwrap_or_else(failed))
+            });
+        }
+        let (mut ends, mut errors) = (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new());
+        while ends.len() < asked.len()
+            && let Some((pod, report)) = calls.next().await
+        {
+            for (uid, end) in report {
+                match end {
+                    Ok(end) => drop(ends.insert(uid, end)),
+                    Err(error) => drop(
+                        errors
+                            .entry(uid)
+                            .or_default()
+                            .insert(format!("{pod}: {error}")),
+                    ),
+                }
+            }
+        }
+        errors.retain(|uid, _| !ends.contains_key(uid));
+        let errors = errors
+            .into_iter()
+            .map(|(uid, all)| (uid, Err(Vec::from_iter(all).join("; "))));
+        ends.into_iter()
+            .map(|(uid, end)| (uid, Ok(end)))
+            .chain(errors)
+            .collect()
+    }
+
+    fn is_deleted(&self, stream: StreamUid) -> bool {
+        self.observed().deleted.contains(&stream)
+    }
+
+    async fn before_point(&self, _round: u64) -> Result<(), String> {
+        self.check_namespace().await
+    }
+}

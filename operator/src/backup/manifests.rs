@@ -1,0 +1,128 @@
+//! The manifests in a backup: what users wrote, without what a cluster has added.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+use anabranch_crds::{DataStream, Pipe, ShardPool};
+use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
+use kube::{Resource, ResourceExt as _};
+use serde_json::{Value, json};
+
+/// Such annotations are commands, or describe one object.
+const OWN_PREFIX: &str = "anabranch.dev/";
+const KEPT_ANNOTATION: &str = anabranch_crds::labels::AUTOSCALING_PAUSED;
+
+fn api<T: Resource<DynamicType = ()>>(
+    client: &kube::Client,
+    namespace: &str,
+) -> kube::Api<DynamicObject> {
+    kube::Api::namespaced_with(client.clone(), namespace, &ApiResource::erase::<T>(&()))
+}
+
+pub(super) fn stream_name(object: &DataStream) -> String {
+    let name = object.spec.stream_name.clone();
+    name.unwrap_or_else(|| object.name_any())
+}
+
+/// `None` for an object that is being deleted, and for the pool of a stream, which the operator derives.
+fn manifest<T: Resource<DynamicType = ()>>(object: &impl Resource, spec: &Value) -> Option<Value> {
+    let metadata = object.meta();
+    let mut owners = metadata.owner_references.iter().flatten();
+    if metadata.deletion_timestamp.is_some() || owners.any(|it| it.kind == "DataStream") {
+        return None;
+    }
+    let mut annotations = object.annotations().clone();
+    annotations.retain(|key, _| !key.starts_with(OWN_PREFIX) || key == KEPT_ANNOTATION);
+    Some(json!({
+        "apiVersion": T::api_version(&()),
+        "kind": T::kind(&()),
+        "metadata": { "name": metadata.name, "labels": object.labels(), "annotations": annotations },
+        "spec": spec,
+    }))
+}
+
+async fn list<T: Resource<DynamicType = ()>>(
+    client: &kube::Client,
+    namespace: &str,
+) -> kube::Result<Vec<Value>> {
+    let objects = api::<T>(client, namespace)
+        .list(&ListParams::default())
+        .await?;
+    let manifests = objects
+        .iter()
+        .filter_map(|it| manifest::<T>(it, &it.data["spec"]));
+    Ok(manifests.collect())
+}
+
+/// Pools, streams and pipes, in this order.
+pub(super) async fn read(
+    client: &kube::Client,
+    namespace: &str,
+    streams: &[DataStream],
+) -> kube::Result<Vec<Value>> {
+    let mut all = list::<ShardPool>(client, namespace).await?;
+    all.extend(
+        streams
+            .iter()
+            .filter_map(|it| manifest::<DataStream>(it, &json!(it.spec))),
+    );
+    all.extend(list::<Pipe>(client, namespace).await?);
+    Ok(all)
+}
+
+/// Creates the objects that are missing. `applied` has the stream names that have an object. Returns the names of the
+/// `DataStream` objects of the other streams.
+pub(super) async fn create(
+    client: &kube::Client,
+    namespace: &str,
+    manifests: &[Value],
+    applied: &BTreeSet<String>,
+) -> anyhow::Result<Vec<String>> {
+    let mut streams = Vec::new();
+    for manifest in manifests {
+        let mut object: DynamicObject = serde_json::from_value(manifest.clone())?;
+        (object.metadata.uid, object.metadata.namespace) = (None, None);
+        let name = object.name_any();
+        let api = match manifest["kind"].as_str() {
+            Some("ShardPool") => api::<ShardPool>(client, namespace),
+            Some("Pipe") => api::<Pipe>(client, namespace),
+            Some("DataStream")
+                if !applied.contains(manifest["spec"]["streamName"].as_str().unwrap_or(&name)) =>
+            {
+                streams.push(name);
+                api::<DataStream>(client, namespace)
+            }
+            _ => continue,
+        };
+        unless_present(api.create(&PostParams::default(), &object).await)?;
+    }
+    Ok(streams)
+}
+
+pub(super) fn unless_present<T: Debug>(created: kube::Result<T>) -> kube::Result<()> {
+    match created {
+        Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
+        created => created.map(drop),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_has_no_command_and_no_derived_pool() {
+        let of = |metadata: Value| {
+            let object: DynamicObject =
+                serde_json::from_value(json!({ "metadata": metadata })).expect("an object");
+            manifest::<ShardPool>(&object, &json!({}))
+        };
+        let annotations = json!({ anabranch_crds::labels::DELETE_LOGS: "1", "team": "shop" });
+        let kept =
+            of(json!({ "name": "a", "uid": "1", "annotations": annotations })).expect("a manifest");
+        let expected = json!({ "name": "a", "labels": {}, "annotations": { "team": "shop" } });
+        assert_eq!(kept["metadata"], expected);
+        let owner = json!({ "apiVersion": "v", "kind": "DataStream", "name": "a", "uid": "2" });
+        assert_eq!(of(json!({ "name": "a", "ownerReferences": [owner] })), None);
+    }
+}

@@ -1,0 +1,129 @@
+//! The flags for the bucket.
+
+// Doc comments on arguments are the text of `--help`, and a terminal shows backticks literally.
+#![allow(clippy::doc_markdown)]
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anabranch_backup::RecoveryKey;
+use anabranch_bucket::BucketArgs;
+use anabranch_crds::quantity;
+use anabranch_domain::Timestamp;
+use anyhow::Context as _;
+
+use crate::resources::PodBucketSettings;
+
+#[derive(Debug, Clone, clap::Args)]
+#[command(next_help_heading = "Object store")]
+pub struct BackupArgs {
+    #[command(flatten)]
+    pub bucket: BucketArgs,
+
+    /// Secret with accessKeyId and secretAccessKey for the bucket, given to shard pods
+    #[arg(long, value_name = "NAME", env = "ANABRANCH_OBJECT_STORE_KEYS_SECRET")]
+    pub object_store_keys_secret: Option<String>,
+
+    /// Secret with the CA of the bucket's server, mounted into shard pods
+    #[arg(long, value_name = "NAME", env = "ANABRANCH_OBJECT_STORE_CA_SECRET")]
+    pub object_store_ca_secret: Option<String>,
+
+    /// Entry of that Secret
+    #[arg(
+        long,
+        value_name = "KEY",
+        env = "ANABRANCH_OBJECT_STORE_CA_KEY",
+        default_value = "ca.crt"
+    )]
+    pub object_store_ca_key: String,
+
+    /// How long records stay on the volumes, for streams without localRetention. Defaults to the default of shard pods
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_LOCAL_RETENTION", value_parser = parse_duration)]
+    pub local_retention: Option<Duration>,
+
+    /// Time between restore points
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_BACKUP_INTERVAL", default_value = "10s", value_parser = parse_duration)]
+    pub backup_interval: Duration,
+
+    /// How long restore points are kept
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_duration)]
+    pub restore_window: Duration,
+
+    /// File with the key that encrypts Secrets in the backup. Without it, the backup has no Secrets
+    #[arg(long, value_name = "FILE", env = "ANABRANCH_RECOVERY_KEY")]
+    pub recovery_key: Option<PathBuf>,
+
+    /// Restore the backup in the bucket if the namespace has no shards and no volumes
+    #[arg(long, env = "ANABRANCH_RESTORE_IF_EMPTY")]
+    pub restore_if_empty: bool,
+
+    /// Restore the last point up to this time, such as 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_TO", value_parser = parse_time)]
+    pub restore_to: Option<Timestamp>,
+
+    /// ShardPool of restored streams that have no manifest. Without it, each gets its own pods
+    #[arg(long, value_name = "NAME", env = "ANABRANCH_RESTORE_POOL")]
+    pub restore_pool: Option<String>,
+
+    /// Replication factor of those streams
+    #[arg(
+        long,
+        value_name = "1|3|5",
+        env = "ANABRANCH_RESTORE_FACTOR",
+        default_value_t = 1
+    )]
+    pub restore_factor: u32,
+}
+
+impl BackupArgs {
+    pub(super) fn read_recovery_key(&self) -> anyhow::Result<Option<RecoveryKey>> {
+        let read = |path: &PathBuf| {
+            let text = std::fs::read_to_string(path);
+            anyhow::Ok(text.context("read the recovery key")?.parse()?)
+        };
+        self.recovery_key.as_ref().map(read).transpose()
+    }
+
+    pub fn shard_pods(&self) -> Option<PodBucketSettings> {
+        let url = self
+            .bucket
+            .object_store
+            .as_ref()
+            .filter(|it| !it.is_empty());
+        let connection = &self.bucket.connection;
+        let retention = self.local_retention.map(|it| format!("{}s", it.as_secs()));
+        let flags = [
+            ("object-store", Some(url?)),
+            (
+                "object-store-endpoint",
+                connection.object_store_endpoint.as_ref(),
+            ),
+            (
+                "object-store-region",
+                connection.object_store_region.as_ref(),
+            ),
+            ("local-retention", retention.as_ref()),
+        ];
+        let args = flags.into_iter();
+        let args = args.filter_map(|(flag, value)| Some(format!("--{flag}={}", value?)));
+        let ca = self.object_store_ca_secret.clone();
+        Some(PodBucketSettings {
+            args: args.collect(),
+            keys_secret: self.object_store_keys_secret.clone(),
+            ca: ca.map(|secret| (secret, self.object_store_ca_key.clone())),
+        })
+    }
+}
+
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let duration = quantity::duration(text).filter(|it| !it.is_zero());
+    duration.ok_or("use a number with the unit s, m, h or d")
+}
+
+fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
+    let time = text.parse::<jiff::Timestamp>().ok();
+    let millis = time.and_then(|it| u64::try_from(it.as_millisecond()).ok());
+    millis
+        .map(Timestamp::from_millis)
+        .ok_or("use a time such as 2026-01-31T12:00:00Z")
+}

@@ -1,0 +1,292 @@
+//! Lets the shard pods upload once all of them have the bucket, and runs the rounds of the backup.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_backup::owners::{self, Owner};
+use anabranch_backup::{Backup, BackupMetrics, BackupOptions, Claim};
+use anabranch_bucket::Bucket;
+use anabranch_catalog::Catalog as _;
+use anabranch_catalog_kube::{BucketState, KubernetesCatalog};
+use anabranch_domain::PodName;
+use anabranch_domain::backup::{BackupStatus, RestorePlan};
+use anabranch_domain::catalog::StreamStatus;
+use anabranch_domain::health::pods_with_replicas;
+use anabranch_process::{Clock, SystemClock};
+use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteShards, ShardLogs};
+use futures_util::future::join_all;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::installation::ClusterInstallation;
+use super::restored_logs::RestoredLogs;
+use super::state::SharedState;
+
+/// Between two questions to the pods.
+const POD_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct BackupController {
+    pub(super) client: kube::Client,
+    pub(super) namespace: String,
+    pub(super) catalog: Arc<KubernetesCatalog>,
+    pub(super) bucket: Bucket,
+    pub(super) options: BackupOptions,
+    /// The Secret with the keys for encryption at rest.
+    pub(super) keys_secret: Option<String>,
+    pub(super) state: SharedState,
+    pub(super) metrics: BackupMetrics,
+    /// If this operator has begun or continued a restore.
+    pub(super) restored: Option<Arc<RestorePlan>>,
+}
+
+type Answers = Vec<(PodName, Result<PodBucket, String>)>;
+
+impl BackupController {
+    /// What creates the logs of new and restored shards.
+    pub(crate) fn logs(&self, pods: &Arc<RemoteShards>) -> Option<Arc<dyn ShardLogs>> {
+        let (pods, plan) = (Arc::clone(pods), self.restored.clone()?);
+        Some(Arc::new(RestoredLogs { pods, plan }))
+    }
+
+    /// Runs until dropped. `clock` is guarded.
+    pub(crate) async fn run(
+        self,
+        pods: Arc<RemoteShards>,
+        addresses: Arc<KnownAddresses>,
+        clock: Arc<dyn Clock>,
+    ) {
+        let installation = Arc::new(ClusterInstallation {
+            client: self.client.clone(),
+            namespace: self.namespace.clone(),
+            catalog: Arc::clone(&self.catalog),
+            pods,
+            has_recovery_key: self.options.recovery_key.is_some(),
+            keys_secret: self.keys_secret.clone(),
+            observed: std::sync::Mutex::default(),
+        });
+        let rounds = async {
+            loop {
+                let claim = self.until_ready().await;
+                tokio::select! {
+                    () = self.write_points(claim, &installation, &clock) => {}
+                    () = self.until_replaced(claim) => {}
+                }
+            }
+        };
+        let watching = self.watch_pods(&installation, &addresses);
+        tokio::join!(
+            Box::pin(rounds),
+            Box::pin(watching),
+            installation.follow_deletions()
+        );
+    }
+
+    pub(super) fn owner(&self) -> Owner {
+        Owner {
+            name: self.options.name.clone(),
+            claimed_at: SystemClock.now(),
+        }
+    }
+
+    async fn update(&self, change: impl FnOnce(&mut BucketState)) -> Option<Claim> {
+        let updated = self.state.update(change).await;
+        let updated = updated
+            .inspect_err(|failure| warn!(%failure, "state of the bucket not written, retrying"));
+        updated.ok().flatten()
+    }
+
+    pub(super) async fn report_error(&self, error: Option<String>) {
+        self.update(|state| state.report.status.last_error = error)
+            .await;
+    }
+
+    /// A point of a stream that is still being restored would lack its records.
+    async fn until_ready(&self) -> Claim {
+        loop {
+            let (state, catalog) = (self.state.get().await, self.catalog.snapshot());
+            let mut restored = self
+                .restored
+                .iter()
+                .flat_map(|it| it.catalog.streams.values());
+            let creating = restored.find(|stream| {
+                let now = catalog.streams.get(&stream.name);
+                now.is_some_and(|it| it.uid == stream.uid && it.status == StreamStatus::Creating)
+            });
+            if let Some(stream) = creating {
+                let text = format!("the stream {} is being restored", stream.name);
+                self.report_error(Some(text)).await;
+            } else if state.restore.is_some() {
+                info!("restore complete");
+                self.update(|it| (it.restore, it.report.status.last_error) = (None, None))
+                    .await;
+            } else if let Some(claim) = state.claim.filter(|_| state.is_on_all_pods) {
+                return claim;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn until_replaced(&self, claim: Claim) {
+        while self.state.get().await.claim == Some(claim) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Never returns.
+    async fn write_points(
+        &self,
+        claim: Claim,
+        installation: &Arc<ClusterInstallation>,
+        clock: &Arc<dyn Clock>,
+    ) {
+        let (bucket, options) = (self.bucket.clone(), self.options.clone());
+        let backup = Backup::new(
+            bucket,
+            claim,
+            Arc::clone(installation) as _,
+            options,
+            Arc::clone(clock),
+        );
+        let mut statuses = backup.status();
+        let reporting = async {
+            while statuses.changed().await.is_ok() {
+                let status = statuses.borrow_and_update().clone();
+                self.update(|state| {
+                    state.report.status = after_round(&state.report.status, status);
+                    self.metrics.observe(&state.report.status);
+                })
+                .await;
+            }
+        };
+        // The status has the error too.
+        let _ = tokio::join!(backup.run(CancellationToken::new()), reporting);
+    }
+
+    async fn watch_pods(&self, installation: &ClusterInstallation, addresses: &KnownAddresses) {
+        loop {
+            let is_settled = self.state.get().await.is_on_all_pods;
+            sleep(if is_settled {
+                POD_INTERVAL
+            } else {
+                POLL_INTERVAL
+            })
+            .await;
+            let catalog = self.catalog.snapshot();
+            let pods: BTreeSet<_> = pods_with_replicas(&catalog)
+                .cloned()
+                .chain(addresses.pods())
+                .collect();
+            let mut questions = Vec::new();
+            for pod in pods {
+                questions.push(async move {
+                    let answer = installation.pods.bucket_of(&pod).await;
+                    (pod, answer)
+                });
+            }
+            let answers = join_all(questions).await;
+            let buckets = answers.iter().filter_map(|(_, it)| it.as_ref().ok());
+            let fingerprints = buckets.flat_map(|it| it.key_fingerprints.iter().cloned());
+            let fingerprints: BTreeSet<_> = fingerprints.collect();
+            if !fingerprints.is_empty() {
+                installation.observed().key_fingerprints = fingerprints;
+            }
+            if let Some(owner) = self.update(|state| note_answers(state, &answers)).await
+                && let Err(failure) = self.take_over(owner).await
+            {
+                warn!(%failure, "prefix not taken over, retrying");
+            }
+        }
+    }
+
+    /// Only from the newest owner, so that the annotation has no effect afterwards.
+    async fn take_over(&self, owner: Claim) -> anyhow::Result<()> {
+        let state = self.state.get().await;
+        let is_wanted =
+            state.report.status.generation.is_none() && !state.report.status.is_superseded;
+        if is_wanted
+            && state.claim != Some(owner)
+            && owners::list(&self.bucket).await?.last() == Some(&owner)
+        {
+            let claim = owners::take_over(&self.bucket, fastrand::u64(..), self.owner()).await?;
+            info!(%owner, %claim, "took the prefix over");
+            self.state.update(|state| state.claim = Some(claim)).await?;
+        }
+        Ok(())
+    }
+}
+
+/// An operator that has not reached the bucket yet knows no point. Those of its predecessor are still there.
+fn after_round(before: &BackupStatus, status: BackupStatus) -> BackupStatus {
+    BackupStatus {
+        newest_point: status.newest_point.or(before.newest_point),
+        newest_complete_point: status
+            .newest_complete_point
+            .or(before.newest_complete_point),
+        is_superseded: status.is_superseded || before.is_superseded,
+        ..status
+    }
+}
+
+/// A pod that does not answer changes nothing.
+fn note_answers(state: &mut BucketState, answers: &Answers) {
+    let buckets = || {
+        answers
+            .iter()
+            .filter_map(|(pod, it)| Some((pod, it.as_ref().ok()?)))
+    };
+    let silent = answers
+        .iter()
+        .find(|(_, it)| it.is_err())
+        .map(|(pod, _)| pod);
+    let is_unsure = silent.is_some() || state.restore.is_some();
+    state.has_sole_copies =
+        buckets().any(|(_, it)| it.has_sole_copies) || (state.has_sole_copies && is_unsure);
+    let without = buckets()
+        .find(|(_, it)| it.url != state.url)
+        .map(|(pod, _)| pod);
+    let awaited = without.or(silent.filter(|_| !state.is_on_all_pods));
+    if state.restore.is_none() && (awaited.is_some() || !state.is_on_all_pods) {
+        let error = awaited.map(|pod| format!("waiting until the pod {pod} runs with the bucket"));
+        state.report.status.last_error = error;
+    }
+    state.is_on_all_pods = awaited.is_none();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_upload_only_after_all_have_had_the_bucket() {
+        let mut state = BucketState {
+            url: "s3://a".to_owned(),
+            ..BucketState::default()
+        };
+        let mut note = |second: Option<(&str, bool)>| {
+            let answer = |(url, has_sole_copies): (&str, bool)| PodBucket {
+                url: url.to_owned(),
+                has_sole_copies,
+                ..PodBucket::default()
+            };
+            let pod = |name: &str| name.parse().expect("a name");
+            let second = second.map(answer).ok_or_else(String::new);
+            note_answers(
+                &mut state,
+                &vec![
+                    (pod("p-0"), Ok(answer(("s3://a", false)))),
+                    (pod("p-1"), second),
+                ],
+            );
+            (state.is_on_all_pods, state.has_sole_copies)
+        };
+        assert_eq!(note(Some(("", false))), (false, false));
+        assert_eq!(note(None), (false, false));
+        assert_eq!(note(Some(("s3://a", true))), (true, true));
+        assert_eq!(note(None), (true, true));
+        assert_eq!(note(Some(("s3://a", false))), (true, false));
+        assert_eq!(note(Some(("s3://b", false))), (false, false));
+    }
+}

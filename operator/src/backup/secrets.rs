@@ -1,0 +1,199 @@
+//! The Secrets in a backup. It has each of them twice: as an object, and as the file that a single server reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anabranch_backup::Secrets;
+use anabranch_crds::{DesiredPipe, Pipe, labels};
+use anabranch_user_files::Yaml;
+use anyhow::Context as _;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+use kube::api::{ListParams, ObjectMeta, PostParams};
+use serde_json::{Map, Value, json};
+
+use super::manifests::unless_present;
+
+const KEY_FILE: &str = "encryption-keys.yaml";
+const KEY_ID: &str = "accessKeyId";
+/// The entries of an access key or a role that are YAML.
+const STRUCTURED: [&str; 2] = ["allow", "serviceAccounts"];
+
+async fn list_keys(api: &kube::Api<Secret>) -> kube::Result<Vec<Secret>> {
+    let selector = format!("{} in (true,role)", labels::CREDENTIALS);
+    Ok(api
+        .list(&ListParams::default().labels(&selector))
+        .await?
+        .items)
+}
+
+/// The access keys, the roles, the Secret `key_file`, and those of the pipes among `manifests`.
+pub(super) async fn read(
+    client: &kube::Client,
+    namespace: &str,
+    key_file: Option<&str>,
+    manifests: &[Value],
+) -> kube::Result<Secrets> {
+    let api = kube::Api::<Secret>::namespaced(client.clone(), namespace);
+    let keys = list_keys(&api).await?;
+    let mut secrets = Secrets {
+        credentials: credentials_file(&keys),
+        ..Secrets::default()
+    };
+    let mut objects: BTreeMap<_, _> = keys.into_iter().map(|it| (it.name_any(), it)).collect();
+    if let Some(name) = key_file {
+        // A point without the keys could not be restored.
+        secrets.key_file = texts(&api.get(name).await?).remove(KEY_FILE);
+    }
+    let pipes = manifests.iter().filter(|it| it["kind"] == "Pipe");
+    let pipes = pipes.filter_map(|it| serde_json::from_value::<Pipe>(it.clone()).ok());
+    let pipes: Vec<_> = pipes.filter_map(|it| DesiredPipe::of(&it).ok()).collect();
+    let names: BTreeSet<_> = pipes.iter().flat_map(DesiredPipe::secret_names).collect();
+    for name in names {
+        if let Some(secret) = api.get_opt(name).await? {
+            secrets.of_pipes.insert(name.to_owned(), texts(&secret));
+            objects.insert(name.to_owned(), secret);
+        }
+    }
+    secrets.of_cluster = objects.into_values().map(portable).collect();
+    Ok(secrets)
+}
+
+fn portable(secret: Secret) -> Value {
+    let mut kept = secret.labels().clone();
+    kept.retain(|key, _| key == labels::CREDENTIALS);
+    let metadata = ObjectMeta {
+        name: secret.metadata.name.clone(),
+        labels: Some(kept),
+        ..ObjectMeta::default()
+    };
+    json!(Secret { metadata, ..secret })
+}
+
+fn texts(secret: &Secret) -> BTreeMap<String, String> {
+    let data = secret.data.iter().flatten();
+    let texts =
+        data.filter_map(|(key, it)| Some((key.clone(), String::from_utf8(it.0.clone()).ok()?)));
+    texts.collect()
+}
+
+/// Leaves out roles, and keys whose permissions are invalid.
+fn credentials_file(keys: &[Secret]) -> Option<String> {
+    let entry = |secret: &Secret| {
+        let fields = texts(secret).into_iter().map(|(name, text)| {
+            let value = if STRUCTURED.contains(&name.as_str()) {
+                Yaml::parse(&text).ok()?
+            } else {
+                Value::from(text.trim_end_matches('\n'))
+            };
+            Some((name, value))
+        });
+        fields
+            .collect::<Option<Map<_, _>>>()
+            .filter(|it| it.contains_key(KEY_ID))
+    };
+    let entries: Vec<_> = keys.iter().filter_map(entry).collect();
+    (!entries.is_empty()).then(|| format!("{:#}\n", json!(entries)))
+}
+
+/// `key_file` is the name of the Secret for the keys for encryption at rest.
+pub(super) fn to_objects(secrets: &Secrets, key_file: Option<&str>) -> anyhow::Result<Vec<Secret>> {
+    let object = |name: &str, entries: BTreeMap<String, String>| {
+        let data = entries
+            .into_iter()
+            .map(|(key, text)| (key, ByteString(text.into_bytes())));
+        let mut secret = Secret::default();
+        (secret.metadata.name, secret.data) = (Some(name.to_owned()), Some(data.collect()));
+        secret
+    };
+    let mut objects: Vec<Secret> = serde_json::from_value(json!(secrets.of_cluster))?;
+    if objects.is_empty() {
+        objects.extend(
+            secrets
+                .of_pipes
+                .iter()
+                .map(|(name, it)| object(name, it.clone())),
+        );
+        let file = secrets.credentials.as_deref().unwrap_or("[]");
+        let entries: Vec<Map<String, Value>> = Yaml::parse(file)
+            .ok()
+            .context("the access keys of the backup are invalid")?;
+        for (number, entry) in entries.into_iter().enumerate() {
+            let label = if entry.contains_key(KEY_ID) {
+                "true"
+            } else {
+                "role"
+            };
+            let text = |value: Value| {
+                value
+                    .as_str()
+                    .map_or_else(|| value.to_string(), str::to_owned)
+            };
+            let fields = entry.into_iter().filter(|(_, value)| !value.is_null());
+            let fields = fields.map(|(name, value)| (name, text(value))).collect();
+            let mut secret = object(&format!("restored-key-{number}"), fields);
+            secret
+                .labels_mut()
+                .insert(labels::CREDENTIALS.to_owned(), label.to_owned());
+            objects.push(secret);
+        }
+    }
+    if let (Some(name), Some(text)) = (key_file, &secrets.key_file) {
+        objects.push(object(name, [(KEY_FILE.to_owned(), text.clone())].into()));
+    }
+    Ok(objects)
+}
+
+/// Never changes a Secret. An access key whose name is taken gets another one, unless a Secret has its ID.
+pub(super) async fn create(
+    client: &kube::Client,
+    namespace: &str,
+    secrets: Vec<Secret>,
+    generation: u32,
+) -> kube::Result<()> {
+    let api = kube::Api::<Secret>::namespaced(client.clone(), namespace);
+    let present = list_keys(&api).await?;
+    let id = |secret: &Secret| {
+        let id = texts(secret).remove(KEY_ID)?;
+        secret
+            .labels()
+            .contains_key(labels::CREDENTIALS)
+            .then(|| id.trim().to_owned())
+    };
+    for mut secret in secrets {
+        if let Some(own) = id(&secret) {
+            if present.iter().filter_map(id).any(|it| it == own) {
+                continue;
+            }
+            let name = secret.name_any();
+            if present.iter().any(|it| it.name_any() == name) {
+                secret.metadata.name = Some(format!("{name}-restored-{generation}"));
+            }
+        }
+        unless_present(api.create(&PostParams::default(), &secret).await)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_access_key_keeps_its_permissions_between_a_file_and_a_secret() {
+        let file = "- {accessKeyId: A, secretAccessKey: s, allow: [{actions: ['kinesis:Put*'], streams: [a]}]}";
+        let secrets = Secrets {
+            credentials: Some(file.to_owned()),
+            ..Secrets::default()
+        };
+        let mut objects = to_objects(&secrets, None).expect("Secrets");
+        let parse = |text: &str| Yaml::parse::<Value>(text).expect("YAML");
+        assert_eq!(
+            credentials_file(&objects).as_deref().map(parse),
+            Some(parse(file))
+        );
+        let data = objects[0].data.as_mut().expect("entries");
+        data.insert("allow".to_owned(), ByteString(b"[".to_vec()));
+        assert_eq!(credentials_file(&objects), None);
+    }
+}

@@ -1,0 +1,72 @@
+//! The condition `BackupCurrent` of a stream. Pure.
+
+use anabranch_catalog::{BackupReport, BackupState};
+use anabranch_crds::Time;
+use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, record};
+use anabranch_domain::Timestamp;
+
+const KIND: ConditionType = ConditionType::BackupCurrent;
+
+/// `created` is the creation time of the stream. No message has the age of a current point: each round would rewrite all streams.
+pub(crate) fn amend(
+    conditions: &mut Vec<Condition>,
+    report: Option<&BackupReport>,
+    created: Option<Timestamp>,
+    (generation, now): (Option<i64>, Time),
+) {
+    let (Some(report), Some(created)) = (report, created) else {
+        conditions.retain(|it| it.kind != KIND);
+        return;
+    };
+    let newest = report.status.newest_complete_point;
+    let update = match report.state(Timestamp::from_millis(now.as_millis())) {
+        BackupState::Current if newest >= Some(created) => {
+            let text = "the bucket has a recent and complete restore point";
+            ConditionUpdate::holds(KIND, Reason::AsExpected, text)
+        }
+        BackupState::Current | BackupState::Starting => ConditionUpdate::unknown(
+            KIND,
+            Reason::Creating,
+            "waiting for the first restore point",
+        ),
+        BackupState::Behind(cause) => {
+            let text = match newest.and_then(|it| Time::from_millis(it.as_millis()).ok()) {
+                Some(time) => format!("the newest complete restore point is from {time}: {cause}"),
+                None => format!("there is no complete restore point: {cause}"),
+            };
+            ConditionUpdate::does_not_hold(KIND, Reason::BackupBehind, text)
+        }
+    };
+    record(conditions, update, generation, now);
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_crds::condition::ConditionStatus;
+
+    use super::*;
+
+    #[test]
+    fn a_stream_is_backed_up_only_by_a_recent_point_from_after_its_creation() {
+        let mut report = BackupReport::default();
+        report.status.newest_complete_point = Some(Timestamp::from_secs(100));
+        let mut conditions = Vec::new();
+        let mut status = |report, created, now: u64| {
+            let now = Time::from_millis(now * 1_000).expect("a time");
+            amend(
+                &mut conditions,
+                report,
+                Some(Timestamp::from_secs(created)),
+                (None, now),
+            );
+            conditions.first().map(|it| it.status)
+        };
+        assert_eq!(status(Some(&report), 50, 110), Some(ConditionStatus::True));
+        assert_eq!(
+            status(Some(&report), 105, 110),
+            Some(ConditionStatus::Unknown)
+        );
+        assert_eq!(status(Some(&report), 50, 200), Some(ConditionStatus::False));
+        assert_eq!(status(None, 50, 200), None);
+    }
+}

@@ -1,0 +1,182 @@
+"""The bucket fails, is damaged or has another owner. The message names the cause, and nothing is lost or deleted."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import time
+
+import pytest
+
+from backup.sites import FIRST, STREAM, create, on_both, put, read
+from harness import kinesis as k
+from harness.bucket_proxy import BucketProxy, Fault
+
+on_minio = pytest.mark.parametrize("site", ["minio"], indirect=True)
+SHORT_WINDOW = ("--restore-window", "1s")
+
+
+def status(site) -> str:
+    return site.run("status", STREAM, "--endpoint-url", site.server.endpoint).stdout
+
+
+def metric(site, name) -> float:
+    return float(re.search(rf"(?m)^anabranch_backup_{name} (.*)$", site.server.metrics())[1])
+
+
+def close_first_shard(site, kinesis):
+    """Returns the folder of its chunks."""
+    kinesis.split_shard(StreamName=STREAM, ShardToSplit=FIRST, NewStartingHashKey="9")
+    k.wait_active(kinesis, STREAM)
+    return k.eventually(lambda: site.objects("shards"), what="a chunk")[0].parents[1]
+
+
+@on_minio
+def test_wrong_credentials_stop_no_put_and_the_status_names_them(site):
+    """CloudNativePG 6137: healthy while archiving failed."""
+    right = site.env
+    site.env = {**right, "AWS_SECRET_ACCESS_KEY": "wrong"}
+    kinesis = site.start()
+    put(kinesis, b"waiting")
+    k.eventually(lambda: "SignatureDoesNotMatch" in status(site), what="the cause in the status")
+    assert metric(site, "failures_total") > 0 and metric(site, "last_complete_point_timestamp_seconds") == 0
+    assert "SignatureDoesNotMatch" in site.restore(code=1)[1].stderr
+
+    site.env = site.server.env = right
+    site.server.restart()
+    site.back_up()
+    k.eventually(lambda: metric(site, "last_complete_point_timestamp_seconds") > 0, what="the metric")
+    assert "backup" not in status(site).lower()
+    site.lose_server()
+    assert read(site.recover()) == [b"waiting"]
+
+
+@pytest.mark.nightly
+@on_minio
+def test_lost_responses_and_failed_requests_lose_and_delete_nothing(site, minio):
+    """SlateDB 766: puts were not repeated. Pulsar 21686: the cleanup after an unclear write lost data."""
+    with BucketProxy(minio.endpoint) as proxy:
+        seen = set()
+
+        def lose_first_response(request):
+            is_first = request.kind == "PUT" and request.key not in seen
+            seen.add(request.key)
+            return Fault.LOSE_RESPONSE if is_first else None
+
+        proxy.fault = lose_first_response
+        site.env = minio.env(proxy.endpoint)
+        kinesis = site.start(*SHORT_WINDOW)
+        site.env = minio.env()
+        put(kinesis, b"first")
+        site.back_up()
+
+        proxy.fault = lambda it: Fault.DENY if it.kind == "PUT" and "/tails/" in it.key else None
+        put(kinesis, b"second")
+        k.eventually(lambda: "AccessDenied" in site.server.log(), what="the cause in the log")
+        assert "partial" in site.run("backup", "status", site.url, code=3).stdout
+        proxy.fault = lambda it: Fault.DENY if it.kind == "LIST" and "/shards/" in it.key else None
+        time.sleep(2)
+        proxy.fault = lambda _: None
+        site.back_up()
+        site.lose_server()
+    assert read(site.recover()) == [b"first", b"second"]
+
+
+@pytest.mark.parametrize("folder", ["tails", "catalogs", "points"])
+def test_a_damaged_or_missing_object_is_named_and_nothing_is_claimed(site, folder):
+    kinesis = site.start()
+    put(kinesis, b"early")
+    early = site.back_up()["time"]
+    create(kinesis, "later")
+    put(kinesis, b"late")
+    assert site.server.stop() == 0
+    victim = site.objects(folder)[-1]
+    intact = victim.read_bytes()
+    victim.write_bytes(intact[:12] + bytes([intact[12] ^ 1]) + intact[13:])
+    assert victim.name in site.run("backup", "verify", site.url, code=1).stderr
+    assert victim.name in site.restore(code=1)[1].stderr
+    if folder != "points":
+        victim.unlink()
+        expected = f"{FIRST} of the stream {STREAM}" if folder == "tails" else victim.name
+        assert expected in site.restore(code=1)[1].stderr
+    assert len(site.objects("owners")) == 1
+    assert read(site.recover("--to", early)) == [b"early"]
+
+
+def test_a_missing_chunk_is_an_error_and_never_a_gap(site):
+    kinesis = site.start(*SHORT_WINDOW)
+    put(kinesis, b"only in a chunk")
+    site.back_up()
+    tails, chunks = site.objects("tails"), close_first_shard(site, kinesis)
+    k.eventually(lambda: not any(it.exists() for it in tails), what="the deletion of the tails")
+    site.lose_server()
+    shutil.rmtree(chunks)
+    assert f"{FIRST} of the stream {STREAM}" in site.run("backup", "verify", site.url, code=1).stderr
+    assert f"{FIRST} of the stream {STREAM}" in site.restore(code=1)[1].stderr
+    with k.refused("InternalFailure"):
+        target, _ = site.restore("--allow-missing", code=3)
+        read(k.client(site.new_server(data_dir=target).start()))
+
+
+@on_both
+def test_a_second_installation_is_refused_and_a_restore_supersedes_the_first(site):
+    """CloudNativePG 6470: a restore refused its own archive."""
+    put(site.start(), b"first")
+    first = site.server
+    site.back_up()
+    with pytest.raises(RuntimeError, match="belongs to another installation.*anabranch restore.*another prefix"):
+        site.new_server().start()
+
+    kinesis = site.recover()
+    assert first.process.wait(30) == 1
+    assert "was restored elsewhere" in first.log()
+    # It remembers that without the bucket.
+    first.extra_args = []
+    with pytest.raises(RuntimeError, match="was restored elsewhere"):
+        first.start()
+    put(kinesis, b"second")
+    site.back_up()
+    site.lose_server()
+    assert read(site.recover()) == [b"first", b"second"]
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_an_outdated_copy_of_the_data_directory_does_not_start(site, is_restored):
+    kinesis = site.start()
+    put(kinesis, b"old")
+    assert site.server.stop() == 0
+    copy = shutil.copytree(site.server.data_dir, site.scratch / "copy")
+    site.server.start()
+    put(kinesis, b"newer")
+    assert site.server.stop() == 0
+    if is_restored:
+        site.run("restore", copy, "--data-dir", copy := site.scratch / "restored")
+    with pytest.raises(RuntimeError, match="must be an old copy"):
+        site.new_server(data_dir=copy).start()
+    assert read(site.recover()) == [b"old", b"newer"]
+
+
+def test_a_deleted_stream_can_be_restored_within_the_window_and_then_leaves_no_object(site):
+    """Pulsar 9962: deleted topics left objects."""
+    kinesis = site.start()
+    put(kinesis, b"deleted")
+    chunks = close_first_shard(site, kinesis)
+    before = site.back_up()["time"]
+    owner = site.server
+    kinesis.delete_stream(StreamName=STREAM)
+    k.wait_gone(kinesis, STREAM)
+    create(kinesis, "kept")
+    put(kinesis, b"kept", stream="kept")
+    site.back_up()
+    assert read(site.recover("--stream", STREAM, "--to", before)) == [b"deleted"]
+
+    stranger = site.scratch / "bucket/shards" / ("0" * 32) / "unknown"
+    stranger.parent.mkdir()
+    stranger.write_text("No point names it, and that deletes nothing.")
+    owner.extra_args += SHORT_WINDOW
+    owner.restart()
+    is_collected = lambda: not site.objects(f"shards/{chunks.name}") and not site.objects("deletions")  # noqa: E731
+    k.eventually(lambda: is_collected() and len(site.objects("catalogs")) == 1, what="the collection")
+    assert len(site.objects("points")) < 20 and stranger.exists()
+    owner.kill()
+    assert read(site.recover(), "kept") == [b"kept"]

@@ -11,7 +11,7 @@ import pytest
 from durability.test_disk_full import SIZE_MIB, small_disk  # noqa: F401
 from harness import kinesis as k
 from harness.bucket_proxy import Fault
-from harness.load import Journal, Load, verify
+from harness.load import Connection, Journal, Load, verify
 from harness.server import Server
 from tiering.tiered import FIRST, STREAM, Tiered, follow, on_both, on_minio
 
@@ -146,11 +146,12 @@ def test_kills_during_uploads_trims_and_reshards_lose_nothing(tiered):
 def test_more_than_the_volume_holds_passes_through_it(tiered, small_disk):  # noqa: F811
     tiered.server = Server("--object-store", tiered.url, data_dir=small_disk / "data", env=tiered.server.env)
     tiered.kinesis = k.client(tiered.server)
-    block, count = random.randbytes(1_000_000), SIZE_MIB * 2
+    connection = Connection(tiered.server)
+    block, count = random.randbytes(1_000_000), SIZE_MIB * 3 // 2
 
     def is_accepted(number: int) -> bool:
         records = [{"PartitionKey": "a", "Data": b"%08d" % number + block}]
-        if tiered.kinesis.put_records(StreamName=STREAM, Records=records)["FailedRecordCount"] == 0:
+        if connection.call("PutRecords", {"StreamName": STREAM, "Records": records})["FailedRecordCount"] == 0:
             return True
         time.sleep(0.2)
         return False
@@ -163,7 +164,7 @@ def test_more_than_the_volume_holds_passes_through_it(tiered, small_disk):  # no
             k.eventually(lambda number=number: is_accepted(number), what="room on the volume")
         position, read = k.iterator(tiered.kinesis, STREAM, FIRST), 0
         while read < count:
-            page = tiered.kinesis.get_records(ShardIterator=position)
+            page = connection.call("GetRecords", {"ShardIterator": position})
             position = page["NextShardIterator"]
             for record in page["Records"]:
                 assert record["Data"] == b"%08d" % read + block

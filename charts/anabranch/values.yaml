@@ -71,6 +71,34 @@ encryption:
   # A Secret with the key file in `encryption-keys.yaml`.
   keysSecretName: ""
 
+# A bucket for old records and continuous backup: docs/cluster-backup.md. PRODUCTION: without it, a cluster has no backup.
+objectStore:
+  # The bucket and a prefix that only this installation uses: s3://streams/production. Empty: no bucket.
+  url: ""
+  # URL of an S3-compatible server. Defaults to Amazon S3.
+  endpoint: ""
+  # Region of the bucket.
+  region: ""
+  # A Secret with accessKeyId and secretAccessKey. Empty: the operator and the shard pods use the role of their ServiceAccounts.
+  credentialsSecretName: ""
+  # Annotations for the ServiceAccounts of the operator and the shard pods only: {eks.amazonaws.com/role-arn: …}.
+  serviceAccountAnnotations: {}
+  # CA certificates for an https endpoint. Defaults to those of the image.
+  ca: {secretName: "", key: ca.crt}
+  # A Secret with the recovery key in `key`. With it, the backup includes access keys, encryption keys and the Secrets of pipes,
+  # and the operator may read all Secrets of the namespace. Keep a copy outside of the cluster.
+  recoveryKeySecretName: ""
+  # How long records stay on the volumes, for streams without localRetention. A change restarts the shard pods, one at a time.
+  localRetention: 24h
+  # Time between restore points, at most 5m.
+  backupInterval: 10s
+  # How long restore points are kept, at least 12h.
+  restoreWindow: 24h
+  # IfEmpty: a new installation restores the newest point of the prefix. The installation that wrote it stops accepting puts.
+  restore: Never
+  # With restore: use the last point before this time, such as "2026-01-31T12:00:00Z".
+  restoreTo: ""
+
 operator:
   # Namespace: the operator manages only its own namespace and has no permissions in others.
   # AllNamespaces: the operator also manages every namespace in which this chart is installed with operator.enabled: false. It

@@ -423,3 +423,20 @@ tests:
             exp_annotations:
               summary: The api certificate has expired
               runbook: docs/runbooks/certificate-expiring.md
+
+  - name: a backup that has stopped, and one with the longest interval
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_backup_last_complete_point_timestamp_seconds{namespace="a"}', values: '60x12'}
+      - {series: 'anabranch_backup_last_complete_point_timestamp_seconds{namespace="b"}', values: '0x4 300x4 600x2'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: AnabranchBackupBehind
+        exp_alerts: []
+      - eval_time: 9m
+        alertname: AnabranchBackupBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a}
+            exp_annotations:
+              summary: The bucket has no recent and complete restore point of the namespace a
+              runbook: docs/runbooks/backup-behind.md

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import enum
 import http.client
+import ssl
 import threading
 import time
 from collections.abc import Callable
@@ -45,7 +46,7 @@ class Request:
 class BucketProxy:
     """A context manager. `latency` and `fault` can be changed while it runs."""
 
-    def __init__(self, upstream: str, latency: float = 0.0, host: str = "127.0.0.1"):
+    def __init__(self, upstream: str, latency: float = 0.0, host: str = "127.0.0.1", tls: ssl.SSLContext | None = None):
         #: Seconds added to each request.
         self.latency = latency
         self.fault: Callable[[Request], Fault | None] = lambda _: None
@@ -103,7 +104,9 @@ class BucketProxy:
                 """A client that is killed resets its connections."""
 
         self._server = Server((host, 0), Handler)
-        self.endpoint = f"http://{host}:{self._server.server_port}"
+        if tls:
+            self._server.socket = tls.wrap_socket(self._server.socket, server_side=True, do_handshake_on_connect=False)
+        self.endpoint = f"{'https' if tls else 'http'}://{host}:{self._server.server_port}"
 
     def counts(self, part_of_key: str = "") -> collections.Counter[str]:
         """The number of requests of each kind."""

@@ -45,7 +45,12 @@ class S3Server:
         self.process: subprocess.Popen[bytes] | None = None
         config = Config(s3={"addressing_style": "path"}, retries={"total_max_attempts": 1}, max_pool_connections=32)
         self.client: Any = boto3.session.Session().client(
-            "s3", REGION, endpoint_url=self.endpoint, aws_access_key_id=ACCESS_KEY, aws_secret_access_key=SECRET_KEY, config=config
+            "s3",
+            REGION,
+            endpoint_url=self.endpoint,
+            aws_access_key_id=ACCESS_KEY,
+            aws_secret_access_key=SECRET_KEY,
+            config=config,
         )
 
     def url(self, prefix: str = "test") -> str:

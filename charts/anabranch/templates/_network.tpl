@@ -1,5 +1,5 @@
 {{/* The port of a URL, or the default port of its scheme. */}}
-{{- define "anabranch.prometheusPort" -}}
+{{- define "anabranch.portOfUrl" -}}
 {{- $url := urlParse . -}}
 {{- $port := regexFind ":[0-9]+$" $url.host | trimPrefix ":" -}}
 {{- $port | default (eq $url.scheme "https" | ternary "443" "80") -}}

@@ -1,5 +1,6 @@
 {{/* Refuses combinations of values that the schema cannot check. */}}
 {{- define "anabranch.refuse" -}}
+{{- include "anabranch.refuseObjectStore" . -}}
 {{- if and (kindIs "invalid" .Values.pool.replicas) (gt (int .Values.pool.minReplicas) (int .Values.pool.maxReplicas)) -}}
 {{- fail "pool.minReplicas must not be greater than pool.maxReplicas" -}}
 {{- end -}}

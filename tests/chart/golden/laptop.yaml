@@ -483,6 +483,14 @@ data:
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
               runbook: docs/runbooks/disk-filling.md
+          # Longer than the longest backupInterval of the chart. The time is 0 until there is a point.
+          - alert: AnabranchBackupBehind
+            expr: time() - max by (namespace) (anabranch_backup_last_complete_point_timestamp_seconds) > 120
+            for: 5m
+            labels: {severity: critical}
+            annotations:
+              summary: 'The bucket has no recent and complete restore point{{ with $labels.namespace }} of the namespace {{ . }}{{ end }}'
+              runbook: docs/runbooks/backup-behind.md
           # Automatic renewal usually begins when a third of the lifetime is left.
           - alert: AnabranchCertificateExpiring
             expr: |
@@ -1352,7 +1360,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 188a65b7c2bfb6fa5d2edcbddbaf9367f1a08f444552a40e50e816db54d63c99
+        checksum/config: 93b388a2375963761c592bd0cb34af7e40a347e559673d69420ca01fdba67c24
     spec:
       automountServiceAccountToken: false
       securityContext:

@@ -1487,6 +1487,14 @@ spec:
           annotations:
             summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
             runbook: docs/runbooks/disk-filling.md
+        # Longer than the longest backupInterval of the chart. The time is 0 until there is a point.
+        - alert: AnabranchBackupBehind
+          expr: time() - max by (namespace) (anabranch_backup_last_complete_point_timestamp_seconds) > 120
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: 'The bucket has no recent and complete restore point{{ with $labels.namespace }} of the namespace {{ . }}{{ end }}'
+            runbook: docs/runbooks/backup-behind.md
         # Automatic renewal usually begins when a third of the lifetime is left.
         - alert: AnabranchCertificateExpiring
           expr: |

@@ -81,6 +81,9 @@ spec:
             {{- /* glibc keeps freed memory for each thread, so a gateway would need more of it on a node with more cores. */}}
             - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: {{ include "anabranch.fullname" . }}-token-key}
+            {{- if include "anabranch.objectStore" . }}
+            - {name: ANABRANCH_FOLLOW_BACKUP, value: "true"}
+            {{- end }}
             {{- if .Values.credentials.create }}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: {{ include "anabranch.credentials" . }}}
             {{- end }}

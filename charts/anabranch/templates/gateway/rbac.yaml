@@ -41,6 +41,9 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
+  {{- if include "anabranch.objectStore" . }}
+  {{- include "anabranch.readBackup" . | nindent 2 }}
+  {{- end }}
   # Addresses of shard pods.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

@@ -49,6 +49,9 @@ spec:
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             {{- end }}
             {{- include "anabranch.prometheusEnv" . | nindent 12 }}
+            {{- if include "anabranch.objectStore" . }}
+            {{- include "anabranch.objectStoreEnv" . | trim | nindent 12 }}
+            {{- end }}
             {{- with .Values.operator.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -59,11 +62,11 @@ spec:
             {{- toYaml .Values.operator.resources | nindent 12 }}
           securityContext:
             {{- include "anabranch.containerSecurity" . | nindent 12 }}
-          {{- with list (include "anabranch.prometheusMounts" .) (include "anabranch.operatorTlsMounts" . | trim) (include "anabranch.items" .Values.operator.extraVolumeMounts) | compact | join "\n" }}
+          {{- with list (include "anabranch.prometheusMounts" .) (include "anabranch.operatorTlsMounts" . | trim) (include "anabranch.objectStoreMounts" . | trim) (include "anabranch.items" .Values.operator.extraVolumeMounts) | compact | join "\n" }}
           volumeMounts:
             {{- . | nindent 12 }}
           {{- end }}
-      {{- with list (include "anabranch.prometheusVolumes" .) (include "anabranch.operatorTlsVolumes" . | trim) (include "anabranch.items" .Values.operator.extraVolumes) | compact | join "\n" }}
+      {{- with list (include "anabranch.prometheusVolumes" .) (include "anabranch.operatorTlsVolumes" . | trim) (include "anabranch.objectStoreVolumes" . | trim) (include "anabranch.items" .Values.operator.extraVolumes) | compact | join "\n" }}
       volumes:
         {{- . | nindent 8 }}
       {{- end }}

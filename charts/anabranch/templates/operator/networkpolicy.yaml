@@ -32,8 +32,15 @@ spec:
     {{- with .Values.prometheus.url }}
     # Prometheus at prometheus.url. Most network plugins see the port of the pod, not that of its Service.
     - ports:
-        - {port: {{ include "anabranch.prometheusPort" . }}, protocol: TCP}
+        - {port: {{ include "anabranch.portOfUrl" . }}, protocol: TCP}
         {{- range dig "prometheusPorts" (list 9090) $.Values.networkPolicy }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
+    {{- end }}
+    {{- if include "anabranch.objectStore" . }}
+    # The bucket, and the service that exchanges a token for keys.
+    - ports:
+        {{- range list "443" (include "anabranch.portOfUrl" (.Values.objectStore.endpoint | default "https://s3")) | uniq }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
     {{- end }}

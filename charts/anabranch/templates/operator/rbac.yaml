@@ -13,7 +13,7 @@ metadata:
     {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
   # Kept for the operator's last requests: see removal-rbac.yaml.
   annotations:
-    {{- toYaml (merge (dict "helm.sh/resource-policy" "keep") .Values.serviceAccount.annotations) | nindent 4 }}
+    {{- include "anabranch.keptAccountAnnotations" . | nindent 4 }}
 ---
 {{- end }}
 apiVersion: rbac.authorization.k8s.io/v1

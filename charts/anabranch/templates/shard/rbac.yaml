@@ -9,7 +9,7 @@ metadata:
   labels:
     {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
   annotations:
-    {{- toYaml (merge (dict "helm.sh/resource-policy" "keep") .Values.serviceAccount.annotations) | nindent 4 }}
+    {{- include "anabranch.keptAccountAnnotations" . | nindent 4 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -24,6 +24,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
     verbs: [get, list, watch]
+  {{- if include "anabranch.objectStore" . }}
+  {{- include "anabranch.readBackup" . | nindent 2 }}
+  {{- end }}
   # Addresses of the other shard pods.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

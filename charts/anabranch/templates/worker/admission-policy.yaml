@@ -31,6 +31,11 @@ spec:
         || dyn(oldObject.spec).exists(field, !(field in dyn(object.spec)))
         || dyn(object.spec).exists(field, field != 'paused'
         && !(field in dyn(oldObject.spec) && dyn(object.spec)[field] == dyn(oldObject.spec)[field]))
+    {{- if include "anabranch.restores" . }}
+    # The pipes of a backup were admitted before.
+    - name: is-not-restored
+      expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "anabranch.operatorServiceAccount" . }}'
+    {{- end }}
   variables:
     - name: spec
       expression: dyn(object.spec)

@@ -1,0 +1,96 @@
+{{/* The URL of the bucket, or nothing. A release from before this value has no `objectStore` under `--reuse-values`. */}}
+{{- define "anabranch.objectStore" -}}
+{{- (.Values.objectStore).url -}}
+{{- end -}}
+
+{{- define "anabranch.restores" -}}
+{{- if and (include "anabranch.objectStore" .) (eq (.Values.objectStore.restore | default "Never") "IfEmpty") }}true{{ end -}}
+{{- end -}}
+
+{{/* The operator passes these settings on to the shard pods. */}}
+{{- define "anabranch.objectStoreEnv" -}}
+{{- with .Values.objectStore -}}
+{{- $env := dict "OBJECT_STORE" .url "OBJECT_STORE_ENDPOINT" .endpoint "OBJECT_STORE_REGION" .region "OBJECT_STORE_KEYS_SECRET" .credentialsSecretName -}}
+{{- $env = merge $env (dict "LOCAL_RETENTION" .localRetention "BACKUP_INTERVAL" .backupInterval "RESTORE_WINDOW" .restoreWindow) -}}
+{{- if (.ca).secretName -}}
+{{- $env = merge $env (dict "OBJECT_STORE_CA" "/etc/anabranch/object-store/ca.crt" "OBJECT_STORE_CA_SECRET" .ca.secretName "OBJECT_STORE_CA_KEY" .ca.key) -}}
+{{- end -}}
+{{- if .recoveryKeySecretName }}{{ $_ := set $env "RECOVERY_KEY" "/etc/anabranch/recovery/key" }}{{ end -}}
+{{- if include "anabranch.restores" $ -}}
+{{- $env = merge $env (dict "RESTORE_IF_EMPTY" "true" "RESTORE_TO" .restoreTo) -}}
+{{- $env = merge $env (dict "RESTORE_POOL" $.Values.gateway.defaultPool "RESTORE_FACTOR" $.Values.gateway.defaultReplicationFactor) -}}
+{{- end -}}
+{{- range $name, $value := $env }}
+{{- if $value }}
+- {name: ANABRANCH_{{ $name }}, value: {{ $value | quote }}}
+{{- end }}
+{{- end }}
+{{- with .credentialsSecretName }}
+- name: ANABRANCH_OBJECT_STORE_ACCESS_KEY_ID
+  valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: accessKeyId}}
+- name: ANABRANCH_OBJECT_STORE_SECRET_ACCESS_KEY
+  valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: secretAccessKey}}
+{{- end }}
+{{- end -}}
+{{- end -}}
+
+{{- define "anabranch.objectStoreMounts" -}}
+{{- if include "anabranch.objectStore" . -}}
+{{- if (.Values.objectStore.ca).secretName }}
+- {name: object-store-ca, mountPath: /etc/anabranch/object-store, readOnly: true}
+{{- end }}
+{{- if .Values.objectStore.recoveryKeySecretName }}
+- {name: recovery-key, mountPath: /etc/anabranch/recovery, readOnly: true}
+{{- end }}
+{{- end -}}
+{{- end -}}
+
+{{- define "anabranch.objectStoreVolumes" -}}
+{{- if include "anabranch.objectStore" . -}}
+{{- with .Values.objectStore -}}
+{{- if (.ca).secretName }}
+- name: object-store-ca
+  secret: {secretName: {{ .ca.secretName | quote }}, items: [{key: {{ .ca.key | default "ca.crt" | quote }}, path: ca.crt}]}
+{{- end }}
+{{- with .recoveryKeySecretName }}
+- name: recovery-key
+  secret: {secretName: {{ . | quote }}, items: [{key: key, path: key}], defaultMode: 288}
+{{- end }}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A rule for gateways and shard pods. */}}
+{{- define "anabranch.readBackup" -}}
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [anabranch-backup]
+  verbs: [get, list, watch]
+{{- end -}}
+
+{{/* Annotations of the ServiceAccounts of the operator and the shard pods. Both outlive the release. */}}
+{{- define "anabranch.keptAccountAnnotations" -}}
+{{- $own := (.Values.objectStore).serviceAccountAnnotations | default dict -}}
+{{- toYaml (merge (dict "helm.sh/resource-policy" "keep") $own .Values.serviceAccount.annotations) -}}
+{{- end -}}
+
+{{- define "anabranch.refuseObjectStore" -}}
+{{- $url := include "anabranch.objectStore" . -}}
+{{- with .Values.objectStore -}}
+{{- if and $url (not $.Values.operator.enabled) -}}
+{{- fail "objectStore requires an operator in this namespace: set operator.enabled to true" -}}
+{{- end -}}
+{{- if and (not $url) (eq (.restore | default "Never") "IfEmpty") -}}
+{{- fail "objectStore.restore requires objectStore.url" -}}
+{{- end -}}
+{{- if and .restoreTo (not (include "anabranch.restores" $)) -}}
+{{- fail "objectStore.restoreTo requires objectStore.restore IfEmpty" -}}
+{{- end -}}
+{{- end -}}
+{{- /* The operator checks this too, for tools that render the chart without a cluster. */ -}}
+{{- $found := lookup "v1" "ConfigMap" .Release.Namespace "anabranch-backup" -}}
+{{- $state := dig "data" "state" "{}" ($found | default dict) | fromJson -}}
+{{- if and $state.hasSoleCopies (ne (trimSuffix "/" $url) $state.url) -}}
+{{- fail (printf "some records exist only in %s: keep objectStore.url until they have expired or their streams are deleted" $state.url) -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,1878 @@
+---
+# Source: anabranch/templates/gateway/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: anabranch-gateway
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: gateway
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - ports:
+        - {port: kinesis, protocol: TCP}
+    - ports:
+        - {port: admin, protocol: TCP}
+  egress:
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
+    - ports:
+        - {port: 443, protocol: TCP}
+        - {port: 6443, protocol: TCP}
+    - ports: [{port: 4569, protocol: TCP}]
+      to:
+        - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: shard}}
+---
+# Source: anabranch/templates/operator/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: operator
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - ports:
+        - {port: admin, protocol: TCP}
+  egress:
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
+    - ports:
+        - {port: 443, protocol: TCP}
+        - {port: 6443, protocol: TCP}
+    # The bucket, and the service that exchanges a token for keys.
+    - ports:
+        - {port: 443, protocol: TCP}
+        - {port: 9000, protocol: TCP}
+    # State and load of shard pods.
+    - ports: [{port: 4569, protocol: TCP}, {port: 9567, protocol: TCP}]
+      to:
+        - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: shard}}
+---
+# Source: anabranch/templates/worker/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: anabranch-worker
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: worker
+  # Egress is not limited, because the targets of pipes can be anywhere.
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - {port: admin, protocol: TCP}
+---
+# Source: anabranch/templates/gateway/disruption.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: anabranch-gateway
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: gateway
+---
+# Source: anabranch/templates/gateway/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: anabranch-gateway
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  # Kept for the operator's last requests: see removal-rbac.yaml.
+  annotations:
+    example.com/role: backup
+    helm.sh/resource-policy: keep
+---
+# Source: anabranch/templates/shard/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: anabranch-shard
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: shard
+  annotations:
+    example.com/role: backup
+    helm.sh/resource-policy: keep
+---
+# Source: anabranch/templates/worker/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: anabranch-worker
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+---
+# Source: anabranch/templates/credentials.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-credentials
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+    anabranch.dev/credentials: "true"
+  annotations:
+    # Applications use the key, so it is kept when the release is uninstalled.
+    helm.sh/resource-policy: keep
+type: Opaque
+stringData:
+  userName: administrator
+---
+# Source: anabranch/templates/gateway/token-key.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-token-key
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+type: Opaque
+---
+# Source: anabranch/templates/internal-tls.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+  annotations:
+    # Shard pods mount it, and they outlive the release.
+    helm.sh/resource-policy: keep
+type: Opaque
+---
+# Source: anabranch/templates/installation.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-installation
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: installation
+data:
+  operator-namespace: kinesis
+---
+# Source: anabranch/templates/internal-tls.yaml
+# Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-internal-tls
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: internal-tls
+---
+# Source: anabranch/templates/worker/function-defaults.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: anabranch-function-defaults
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+data:
+  AWS_DEFAULT_REGION: "us-east-1"
+---
+# Source: anabranch/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-view
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: users
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    verbs: [get, list, watch]
+---
+# Source: anabranch/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-edit
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: users
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  # Only the operator writes shards and statuses.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    verbs: [create, update, patch, delete, deletecollection]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/scale, shardpools/scale]
+    verbs: [get, update, patch]
+  # These roles can read the Secrets with access keys anyway.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/records]
+    verbs: [get, create]
+---
+# Source: anabranch/templates/gateway/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-gateway
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, streamconsumers]
+    verbs: [get, list, watch, create, patch, update, delete]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/status]
+    verbs: [patch]
+  - apiGroups: [anabranch.dev]
+    resources: [reshards]
+    verbs: [get, list, watch, create]
+  - apiGroups: [anabranch.dev]
+    resources: [shards]
+    verbs: [get, list, watch]
+  # Account settings (UpdateAccountSettings).
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-account]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-backup]
+    verbs: [get, list, watch]
+  # Addresses of shard pods.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [get, list, watch]
+  # Whether an operator runs, for the status.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [anabranch-operator]
+    verbs: [get, list, watch]
+  # Access keys. RBAC cannot restrict this to Secrets with a label, so do not store other Secrets in this namespace.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get, list, watch]
+  # The keys that the first gateway generates.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [anabranch-token-key, anabranch-credentials]
+    verbs: [patch]
+---
+# Source: anabranch/templates/object-store-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-backup
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups:
+    - ""
+    resources:
+    - secrets
+    verbs:
+    - get
+    - list
+    - create
+  - apiGroups:
+    - anabranch.dev
+    resources:
+    - datastreams
+    - streamconsumers
+    - pipes
+    verbs:
+    - create
+---
+# Source: anabranch/templates/object-store-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-bucket-state
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    # An operator without objectStore must still see that a bucket has records.
+    helm.sh/resource-policy: keep
+rules:
+  - apiGroups:
+    - ""
+    resourceNames:
+    - anabranch-backup
+    resources:
+    - configmaps
+    verbs:
+    - get
+    - create
+    - patch
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  # The spec of users: read it, and write finalizers.
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, streamconsumers]
+    verbs: [get, list, watch, patch, update]
+  # The pool and shards of a stream, and reshards after a change of spec.shards.
+  - apiGroups: [anabranch.dev]
+    resources: [shardpools, shards, reshards]
+    verbs: [get, list, watch, create, patch, update, delete]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status]
+    verbs: [get, patch, update]
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams/finalizers, shardpools/finalizers, shards/finalizers, reshards/finalizers, streamconsumers/finalizers]
+    verbs: [update]
+  # Pipes, and the pods of their functions.
+  - apiGroups: [anabranch.dev]
+    resources: [pipes]
+    verbs: [get, list, watch]
+  - apiGroups: [anabranch.dev]
+    resources: [pipes/status]
+    verbs: [patch]
+  - apiGroups: [anabranch.dev]
+    resources: [pipes/finalizers]
+    verbs: [update]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, list, create, patch, delete]
+  # Events.
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create, patch]
+  # Shard pods and their Services, NetworkPolicies and disruption budgets.
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [get, list, watch, create, patch, update, delete]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get, list, watch, create, patch, update, delete]
+  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, watch, patch, delete]
+  # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get, list, watch, delete]
+  # Addresses of shard pods.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [get, list, watch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [get, list, watch, create, patch, update, delete]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, list, watch, create, patch, update, delete]
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-leader
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, create, patch, update]
+---
+# Source: anabranch/templates/operator/rbac.yaml
+# The certificate for TLS between pods. An operator in this namespace mounts it, unless it issues it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-internal-tls"]
+    # Create and patch, to restore it after a deletion.
+    verbs: [get, update, create, patch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: ["anabranch-internal-tls"]
+    verbs: [get, update]
+---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    helm.sh/resource-policy: keep
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams]
+    verbs: [list, patch]
+  # Whether the namespace, the release or the operator is being deleted.
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: ["kinesis"]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-installation]
+    verbs: [get]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list]
+---
+# Source: anabranch/templates/shard/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-shard
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [datastreams, shards, reshards, streamconsumers]
+    verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [anabranch-backup]
+    verbs: [get, list, watch]
+  # Addresses of the other shard pods.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [get, list, watch]
+---
+# Source: anabranch/templates/worker/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: anabranch-worker
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+rules:
+  - apiGroups: [anabranch.dev]
+    resources: [pipes]
+    verbs: [get, list, watch]
+  - apiGroups: [anabranch.dev]
+    resources: [pipes/status]
+    verbs: [patch]
+  # Passwords and keys of targets.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get]
+  # Its own access key.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: ["anabranch-credentials"]
+    verbs: [list, watch]
+---
+# Source: anabranch/templates/gateway/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-gateway
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-gateway
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-gateway
+    namespace: kinesis
+---
+# Source: anabranch/templates/object-store-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-backup
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-backup
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/object-store-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-bucket-state
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    # An operator without objectStore must still see that a bucket has records.
+    helm.sh/resource-policy: keep
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-bucket-state
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-leader
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-leader
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/operator/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-certificate
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-certificate
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/operator/removal-rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-operator-removal
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+  annotations:
+    helm.sh/resource-policy: keep
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-operator-removal
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-operator
+    namespace: kinesis
+---
+# Source: anabranch/templates/shard/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-shard
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: shard
+  annotations:
+    helm.sh/resource-policy: keep
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-shard
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-shard
+    namespace: kinesis
+---
+# Source: anabranch/templates/worker/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: anabranch-worker
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: anabranch-worker
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-worker
+    namespace: kinesis
+---
+# Source: anabranch/templates/gateway/service.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: anabranch
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+    # Pods accept plain text as soon as a rollback or an upgrade removes this label.
+    anabranch.dev/internal-tls: managed
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+  ports:
+    - name: kinesis
+      port: 80
+      targetPort: kinesis
+      protocol: TCP
+      appProtocol: http
+---
+# Source: anabranch/templates/gateway/deployment.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: anabranch-gateway
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: gateway
+spec:
+  replicas: 2
+  strategy:
+    type: RollingUpdate
+    # A new pod is ready before an old one is removed.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: gateway
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: gateway
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
+    spec:
+      serviceAccountName: anabranch-gateway
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: gateway
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: gateway
+      containers:
+        - name: gateway
+          image: localhost/anabranch:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [anabranch]
+          args:
+            - gateway
+            - --listen=[::]:4567
+            - --admin-listen=[::]:9567
+            - --namespace=kinesis
+            - --account-id=000000000000
+            - --region=us-east-1
+            - --token-key-file=/etc/anabranch/token/key
+            - --state-dir=/var/run/anabranch
+          env:
+            - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "4"}
+            - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
+            - {name: ANABRANCH_FOLLOW_BACKUP, value: "true"}
+            - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
+            - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
+            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
+          ports:
+            - {name: kinesis, containerPort: 4567}
+            - {name: admin, containerPort: 9567}
+          startupProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 1
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          lifecycle:
+            # The pod receives requests until every node knows that it is terminating, so it keeps serving them.
+            preStop: {sleep: {seconds: 5}}
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - {name: state, mountPath: /var/run/anabranch}
+            - {name: token, mountPath: /etc/anabranch/token, readOnly: true}
+            - {name: internal-tls, mountPath: /etc/anabranch/internal-tls, readOnly: true}
+      volumes:
+        # Cache of the custom resources and access keys, for a container that restarts while the Kubernetes API is unavailable. It
+        # is in memory and is deleted with the pod.
+        - name: state
+          emptyDir: {medium: Memory, sizeLimit: 128Mi}
+        - name: token
+          secret: {secretName: anabranch-token-key, defaultMode: 0440}
+        - name: internal-tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: "anabranch-internal-tls"
+                  items:
+                    - {key: ca.crt, path: ca.crt}
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "anabranch-internal-tls"
+                  items: [{key: mode, path: mode}]
+---
+# Source: anabranch/templates/operator/deployment.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: operator
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: operator
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
+    spec:
+      serviceAccountName: anabranch-operator
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: operator
+          image: localhost/anabranch:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [anabranch-operator]
+          args:
+            - --namespace=kinesis
+            - --admin-listen=[::]:9567
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: ANABRANCH_WATCH, value: Namespace}
+            # Settings of this namespace.
+            - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
+            - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
+            - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
+            - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
+            - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
+            - {name: ANABRANCH_INTERNAL_TLS_SECRET, value: "anabranch-internal-tls"}
+            - {name: ANABRANCH_LOG_FORMAT, value: "json"}
+            - {name: ANABRANCH_NETWORK_POLICIES, value: "true"}
+            - {name: ANABRANCH_POD_LISTEN_ADDRESS, value: "::"}
+            - {name: ANABRANCH_POD_USER, value: "65532"}
+            - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
+            - {name: ANABRANCH_REGION, value: "us-east-1"}
+            - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.1.0"}
+            - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
+            - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
+            - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
+            - {name: ANABRANCH_BACKUP_INTERVAL, value: "10s"}
+            - {name: ANABRANCH_LOCAL_RETENTION, value: "24h"}
+            - {name: ANABRANCH_OBJECT_STORE, value: "s3://streams/production"}
+            - {name: ANABRANCH_OBJECT_STORE_CA, value: "/etc/anabranch/object-store/ca.crt"}
+            - {name: ANABRANCH_OBJECT_STORE_CA_KEY, value: "ca.crt"}
+            - {name: ANABRANCH_OBJECT_STORE_CA_SECRET, value: "bucket-ca"}
+            - {name: ANABRANCH_OBJECT_STORE_ENDPOINT, value: "https://s3.example.com:9000"}
+            - {name: ANABRANCH_OBJECT_STORE_KEYS_SECRET, value: "bucket-keys"}
+            - {name: ANABRANCH_OBJECT_STORE_REGION, value: "us-east-1"}
+            - {name: ANABRANCH_RECOVERY_KEY, value: "/etc/anabranch/recovery/key"}
+            - {name: ANABRANCH_RESTORE_FACTOR, value: "1"}
+            - {name: ANABRANCH_RESTORE_IF_EMPTY, value: "true"}
+            - {name: ANABRANCH_RESTORE_POOL, value: "shared"}
+            - {name: ANABRANCH_RESTORE_TO, value: "2026-01-31T12:00:00Z"}
+            - {name: ANABRANCH_RESTORE_WINDOW, value: "24h"}
+            - name: ANABRANCH_OBJECT_STORE_ACCESS_KEY_ID
+              valueFrom: {secretKeyRef: {name: "bucket-keys", key: accessKeyId}}
+            - name: ANABRANCH_OBJECT_STORE_SECRET_ACCESS_KEY
+              valueFrom: {secretKeyRef: {name: "bucket-keys", key: secretAccessKey}}
+          ports:
+            - {name: admin, containerPort: 9567}
+          startupProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 1
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          resources:
+            limits:
+              memory: 256Mi
+            requests:
+              cpu: 10m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - {name: certificates, mountPath: /run/anabranch}
+            - {name: object-store-ca, mountPath: /etc/anabranch/object-store, readOnly: true}
+            - {name: recovery-key, mountPath: /etc/anabranch/recovery, readOnly: true}
+      volumes:
+        - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
+        - name: object-store-ca
+          secret: {secretName: "bucket-ca", items: [{key: "ca.crt", path: ca.crt}]}
+        - name: recovery-key
+          secret: {secretName: "recovery-key", items: [{key: key, path: key}], defaultMode: 288}
+---
+# Source: anabranch/templates/worker/deployment.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: anabranch-worker
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: worker
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: worker
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
+    spec:
+      serviceAccountName: "anabranch-worker"
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: worker
+          image: localhost/anabranch:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [anabranch]
+          args:
+            - worker
+            - --namespace=kinesis
+            - --pod-name=$(POD_NAME)
+            - --admin-listen=[::]:9567
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: ANABRANCH_LOG_FORMAT, value: json}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
+            - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
+            - {name: AWS_REGION, value: "us-east-1"}
+            - name: AWS_ACCESS_KEY_ID
+              valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId, optional: true}}
+            - name: AWS_SECRET_ACCESS_KEY
+              valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
+            - {name: ANABRANCH_CREDENTIALS_SECRET, value: "anabranch-credentials"}
+          ports:
+            - {name: admin, containerPort: 9567}
+          startupProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 1
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+---
+# Source: anabranch/templates/zz-notes.yaml
+# anabranch 0.1.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+#
+# 1. Create a stream:
+#
+# kubectl apply -n kinesis -f - <<'END'
+# apiVersion: anabranch.dev/v1alpha1
+# kind: DataStream
+# metadata: {name: clicks}
+# spec:
+#   shards: 4
+#   replication: {factor: 1}
+#   pool: shared
+# END
+# kubectl wait -n kinesis --for=condition=Ready --timeout=120s datastream/clicks
+#
+# 2. Put a record from your machine:
+#
+# kubectl port-forward -n kinesis service/anabranch 4567:80 &
+# export AWS_ACCESS_KEY_ID=$(kubectl get secret -n kinesis anabranch-credentials -o jsonpath='{.data.accessKeyId}' | base64 -d)
+# export AWS_SECRET_ACCESS_KEY=$(kubectl get secret -n kinesis anabranch-credentials -o jsonpath='{.data.secretAccessKey}' | base64 -d)
+# export AWS_REGION=us-east-1 AWS_ENDPOINT_URL_KINESIS=http://127.0.0.1:4567
+# printf hello | aws kinesis put-record --stream-name clicks --partition-key me --data fileb:///dev/stdin
+#
+# 3. In pods, only set the endpoint URL:
+#
+# AWS_ENDPOINT_URL_KINESIS=http://anabranch.kinesis.svc
+#
+# Show and test the installation:
+#
+# kubectl get datastreams,shards,reshards,shardpools -n kinesis
+# kubectl explain datastream.spec
+# helm test -n kinesis anabranch
+#
+# Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
+#
+# Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
+#
+---
+# Source: anabranch/templates/pool.yaml
+apiVersion: anabranch.dev/v1alpha1
+kind: ShardPool
+metadata:
+  name: shared
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+  annotations:
+    # Its pods store records, so it is kept when the release is uninstalled.
+    helm.sh/resource-policy: keep
+spec:
+  minReplicas: 1
+  maxReplicas: 10
+  shardsPerPod: 100
+  storage:
+    size: 10Gi
+  resources:
+    limits:
+      memory: 1Gi
+    requests:
+      cpu: 50m
+      memory: 128Mi
+  topologySpread: Preferred
+---
+# Source: anabranch/templates/pool-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-pools
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [shardpools]
+        operations: [DELETE]
+  matchConditions:
+    # It deletes the pool of a stream that has just been deleted.
+    - name: not-the-garbage-collector
+      expression: >-
+        !(request.userInfo.username in
+        ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:kube-controller-manager'])
+  validations:
+    - expression: >-
+        oldObject.?status.?streams.orValue(0) == 0
+        || oldObject.metadata.?annotations[?'anabranch.dev/allow-deletion'].orValue('') == 'true'
+        || namespaceObject.status.phase == 'Terminating'
+      reason: Forbidden
+      message: >-
+        streams use this ShardPool, and its pods would stop: delete the DataStreams first, or annotate the pool with
+        anabranch.dev/allow-deletion=true
+---
+# Source: anabranch/templates/worker/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-pipes
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+spec:
+  failurePolicy: Fail
+  # With all defaults, so that the stored object does not differ.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: "kinesis"}
+    objectSelector: {}
+    resourceRules:
+      - {apiGroups: [anabranch.dev], apiVersions: ["*"], resources: [pipes], operations: [CREATE, UPDATE], scope: Namespaced}
+  matchConditions:
+    - name: changes-more-than-metadata-and-paused
+      expression: >-
+        oldObject == null
+        || dyn(oldObject.spec).exists(field, !(field in dyn(object.spec)))
+        || dyn(object.spec).exists(field, field != 'paused'
+        && !(field in dyn(oldObject.spec) && dyn(object.spec)[field] == dyn(oldObject.spec)[field]))
+    # The pipes of a backup were admitted before.
+    - name: is-not-restored
+      expression: request.userInfo.username != 'system:serviceaccount:kinesis:anabranch-operator'
+  variables:
+    - name: spec
+      expression: dyn(object.spec)
+    - name: target
+      expression: variables.spec.to.map(kind, variables.spec.to[kind])[0]
+    - name: code
+      expression: >-
+        'function' in variables.spec.to ? variables.target : has(variables.spec.transform) ? variables.spec.transform : dyn({})
+    - name: pod
+      expression: variables.code.?podTemplate.orValue({})
+    - name: env
+      expression: variables.code.?env.orValue([])
+    - name: envFrom
+      expression: variables.code.?envFrom.orValue([])
+    - name: volumes
+      expression: variables.pod.?volumes.orValue([])
+    # Everything that can have `credentials` and `tls`.
+    - name: connections
+      expression: >-
+        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+    # Whether the pipe may sign requests with the IAM role of the workers. A Secret of `iceberg` need not have keys for the store.
+    - name: usesWorkerRole
+      expression: >-
+        (('s3' in variables.spec.to || 'sns' in variables.spec.to || has(variables.target.endpoint)) && !has(variables.target.credentials))
+        || (has(variables.target.staging) && !has(variables.target.staging.credentials))
+        || (has(variables.target.aws) && !has(variables.target.aws.credentials))
+        || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
+        || ('iceberg' in variables.spec.to
+        && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
+    # The same fields as `DesiredPipe::secret_names`, and those of the function.
+    - name: secrets
+      expression: >-
+        [variables.target.?password.name, variables.target.?accessKey.name, variables.target.?apiKey.name, variables.target.?urlFrom.name]
+        .map(it, string(it.orValue('')))
+        + variables.connections.map(it, string(it.?credentials.orValue('')))
+        + variables.connections.map(it, string(it.?tls.ca.name.orValue('')))
+        + variables.connections.map(it, string(it.?tls.clientCertificate.orValue('')))
+        + variables.target.?headers.orValue([]).map(it, string(it.?valueFrom.name.orValue('')))
+        + variables.env.map(it, string(it.?valueFrom.secretKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?secretRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?secret.secretName.orValue('')))
+        + variables.pod.?imagePullSecrets.orValue([]).map(it, string(it.name))
+    - name: configMaps
+      expression: >-
+        variables.env.map(it, string(it.?valueFrom.configMapKeyRef.name.orValue('')))
+        + variables.envFrom.map(it, string(it.?configMapRef.name.orValue('')))
+        + variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+    # The Secrets include the access keys, so this permission gives all streams too.
+    - name: readsAllSecrets
+      expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    - name: readsAllConfigMaps
+      expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
+    - name: createsPods
+      expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+    # Fields that are added later need the permission too.
+    - name: podFields
+      expression: >-
+        variables.pod.filter(field,
+        !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
+    # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
+    # and have no authorizer.
+    - name: unchecked0
+      expression: >-
+        variables.secrets.filter(name, name != '').map(name, ['secrets', string(name)])
+        + variables.configMaps.filter(name, name != '').map(name, ['configmaps', string(name)])
+    - {name: unchecked1, expression: "variables.unchecked0.filter(it, it != variables.unchecked0[0])"}
+    - {name: unchecked2, expression: "variables.unchecked1.filter(it, it != variables.unchecked1[0])"}
+    - {name: unchecked3, expression: "variables.unchecked2.filter(it, it != variables.unchecked2[0])"}
+    - {name: unchecked4, expression: "variables.unchecked3.filter(it, it != variables.unchecked3[0])"}
+    - {name: unchecked5, expression: "variables.unchecked4.filter(it, it != variables.unchecked4[0])"}
+    - {name: unchecked6, expression: "variables.unchecked5.filter(it, it != variables.unchecked5[0])"}
+    - {name: unchecked7, expression: "variables.unchecked6.filter(it, it != variables.unchecked6[0])"}
+    - {name: unchecked8, expression: "variables.unchecked7.filter(it, it != variables.unchecked7[0])"}
+    - {name: unchecked9, expression: "variables.unchecked8.filter(it, it != variables.unchecked8[0])"}
+    - {name: unchecked10, expression: "variables.unchecked9.filter(it, it != variables.unchecked9[0])"}
+    - {name: unchecked11, expression: "variables.unchecked10.filter(it, it != variables.unchecked10[0])"}
+    - {name: unchecked12, expression: "variables.unchecked11.filter(it, it != variables.unchecked11[0])"}
+    - {name: unchecked13, expression: "variables.unchecked12.filter(it, it != variables.unchecked12[0])"}
+    - {name: unchecked14, expression: "variables.unchecked13.filter(it, it != variables.unchecked13[0])"}
+    - {name: unchecked15, expression: "variables.unchecked14.filter(it, it != variables.unchecked14[0])"}
+    - {name: unchecked16, expression: "variables.unchecked15.filter(it, it != variables.unchecked15[0])"}
+  validations:
+    - reason: Forbidden
+      expression: variables.readsAllSecrets || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.stream).check('get').allowed()
+      messageExpression: >-
+        'the pipe reads the stream ' + string(variables.spec.stream) + ': you need `get` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.spec.to.stream) || has(variables.target.endpoint) || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.target.name).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !variables.spec.?onFailure.stream.hasValue() || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.onFailure.stream).check('create').allowed()
+      messageExpression: >-
+        'the pipe writes to the stream ' + string(variables.spec.onFailure.stream) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !has(variables.pod.serviceAccountName) || variables.createsPods
+        || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(request.namespace).name(variables.pod.serviceAccountName).check('create').allowed()
+      messageExpression: >-
+        'the function runs as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: >-
+        !variables.usesWorkerRole || variables.createsPods
+        || authorizer.group('').resource('serviceaccounts').namespace(request.namespace).name('anabranch-worker').check('use').allowed()
+      message: >-
+        the pipe can sign with the IAM role of the workers: you need `use` on serviceaccounts/anabranch-worker, or `create` on pods
+    - reason: Forbidden
+      expression: size(variables.podFields) == 0 || variables.createsPods
+      messageExpression: >-
+        'the function sets podTemplate.' + string(variables.podFields[0]) + ': you need `create` on pods'
+    - reason: Forbidden
+      expression: >-
+        variables.unchecked16.all(it, it[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+      message: "the pipe uses more than 16 Secrets and ConfigMaps: you need `get` on all of them in the namespace"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked0) == 0 || (variables.unchecked0[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked0[0][0]).namespace(request.namespace).name(variables.unchecked0[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked0[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked1) == 0 || (variables.unchecked1[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked1[0][0]).namespace(request.namespace).name(variables.unchecked1[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked1[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked2) == 0 || (variables.unchecked2[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked2[0][0]).namespace(request.namespace).name(variables.unchecked2[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked2[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked3) == 0 || (variables.unchecked3[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked3[0][0]).namespace(request.namespace).name(variables.unchecked3[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked3[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked4) == 0 || (variables.unchecked4[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked4[0][0]).namespace(request.namespace).name(variables.unchecked4[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked4[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked5) == 0 || (variables.unchecked5[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked5[0][0]).namespace(request.namespace).name(variables.unchecked5[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked5[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked6) == 0 || (variables.unchecked6[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked6[0][0]).namespace(request.namespace).name(variables.unchecked6[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked6[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked7) == 0 || (variables.unchecked7[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked7[0][0]).namespace(request.namespace).name(variables.unchecked7[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked7[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked8) == 0 || (variables.unchecked8[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked8[0][0]).namespace(request.namespace).name(variables.unchecked8[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked8[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked9) == 0 || (variables.unchecked9[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked9[0][0]).namespace(request.namespace).name(variables.unchecked9[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked9[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked10) == 0 || (variables.unchecked10[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked10[0][0]).namespace(request.namespace).name(variables.unchecked10[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked10[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked11) == 0 || (variables.unchecked11[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked11[0][0]).namespace(request.namespace).name(variables.unchecked11[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked11[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked12) == 0 || (variables.unchecked12[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked12[0][0]).namespace(request.namespace).name(variables.unchecked12[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked12[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked13) == 0 || (variables.unchecked13[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked13[0][0]).namespace(request.namespace).name(variables.unchecked13[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked13[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked14) == 0 || (variables.unchecked14[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked14[0][0]).namespace(request.namespace).name(variables.unchecked14[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked14[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked15) == 0 || (variables.unchecked15[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked15[0][0]).namespace(request.namespace).name(variables.unchecked15[0][1]).check('get').allowed()
+      messageExpression: "'the pipe uses ' + variables.unchecked15[0].join('/') + ': you need `get` on it'"
+---
+# Source: anabranch/templates/pool-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-pools
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  policyName: kinesis-anabranch-pools
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "kinesis"
+---
+# Source: anabranch/templates/worker/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-pipes
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: worker
+spec:
+  policyName: kinesis-anabranch-pipes
+  validationActions: [Deny]
+---
+# Source: anabranch/templates/upgrade-crds.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: anabranch-upgrade-crds
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: upgrade-crds
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-10"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+---
+# Source: anabranch/templates/upgrade-crds.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kinesis-anabranch-upgrade-crds
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: upgrade-crds
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-10"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+rules:
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    verbs: [create]
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames:
+      - datastreams.anabranch.dev
+      - shardpools.anabranch.dev
+      - shards.anabranch.dev
+      - reshards.anabranch.dev
+      - streamconsumers.anabranch.dev
+      - pipes.anabranch.dev
+    verbs: [get, patch]
+---
+# Source: anabranch/templates/upgrade-crds.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: kinesis-anabranch-upgrade-crds
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: upgrade-crds
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-10"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: kinesis-anabranch-upgrade-crds
+subjects:
+  - kind: ServiceAccount
+    name: anabranch-upgrade-crds
+    namespace: kinesis
+---
+# Source: anabranch/templates/tests/put-and-get.yaml
+apiVersion: v1
+kind: Pod
+metadata:
+  name: anabranch-test
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: test
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  # Puts fail until the stream is active, and are retried until the deadline.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 180
+  automountServiceAccountToken: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    fsGroup: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  initContainers:
+    - name: put
+      image: localhost/anabranch:0.1.0
+      imagePullPolicy: IfNotPresent
+      command: [anabranch]
+      env:
+        - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
+        - {name: AWS_REGION, value: "us-east-1"}
+        - name: AWS_ACCESS_KEY_ID
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId, optional: true}}
+        - name: AWS_SECRET_ACCESS_KEY
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
+      resources:
+        requests: {cpu: 10m, memory: 32Mi}
+        limits: {memory: 128Mi}
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: [ALL]
+      args: [put, anabranch-test, "put by helm test", --key=test]
+  containers:
+    # Exits after it has received a record.
+    - name: get
+      image: localhost/anabranch:0.1.0
+      imagePullPolicy: IfNotPresent
+      command: [anabranch]
+      env:
+        - {name: ANABRANCH_ENDPOINT, value: "http://anabranch.kinesis:80"}
+        - {name: AWS_REGION, value: "us-east-1"}
+        - name: AWS_ACCESS_KEY_ID
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: accessKeyId, optional: true}}
+        - name: AWS_SECRET_ACCESS_KEY
+          valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
+      resources:
+        requests: {cpu: 10m, memory: 32Mi}
+        limits: {memory: 128Mi}
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: [ALL]
+      args: [tail, anabranch-test, --from=trim-horizon, --count=1]
+---
+# Source: anabranch/templates/upgrade-crds.yaml
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: anabranch-upgrade-crds
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: upgrade-crds
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-5"
+    # A failed Job is kept for its log. The next upgrade removes it.
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 3
+  activeDeadlineSeconds: 120
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/component: upgrade-crds
+    spec:
+      restartPolicy: Never
+      serviceAccountName: anabranch-upgrade-crds
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: upgrade-crds
+          image: localhost/anabranch:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [anabranch-operator]
+          args: [apply-crds]
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+---
+# Source: anabranch/templates/tests/put-and-get.yaml
+apiVersion: anabranch.dev/v1alpha1
+kind: DataStream
+metadata:
+  name: anabranch-test
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.1.0
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: test
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-weight: "-5"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  shards: 1
+  replication: {factor: 1}
+  pool: shared
+  deletionPolicy: Delete

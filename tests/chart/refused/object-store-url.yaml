@@ -1,0 +1,2 @@
+# says: url
+objectStore: {url: streams/production}

@@ -1,0 +1,2 @@
+# says: restoreWindow
+objectStore: {url: s3://streams, restoreWindow: 6h}

@@ -1,0 +1,2 @@
+# says: objectStore.restore requires objectStore.url
+objectStore: {restore: IfEmpty}

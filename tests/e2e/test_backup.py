@@ -1,0 +1,244 @@
+"""A cluster with a bucket: old records, the loss of the whole installation, and its restore, with the manual's commands."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import ssl
+import subprocess
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+
+from e2e.installation import CHART, Installation, make_namespace, release
+from e2e.test_key_rotation import run
+from e2e.test_workload_identity import blocks
+from harness import kinesis as k
+from harness.bucket_proxy import BucketProxy, Fault
+from harness.buckets import ACCESS_KEY, SECRET_KEY, Minio
+from harness.cluster import Cluster
+from harness.server import Server, binary
+from harness.traffic import Producer
+from image import anabranch as image
+
+pytestmark = [pytest.mark.nightly, pytest.mark.timeout(900)]
+
+NEW_KEY, SECRETS, FIRST_POINT, RESTORED = blocks("cluster-backup.md", "console")
+BUCKET, RESTORE = (yaml.safe_load(it)["objectStore"] for it in blocks("cluster-backup.md", "yaml"))
+LOSS_SECONDS_MAX = 15
+ORDERS = {"shards": 2, "pool": "shared", "replication": {"factor": 3}, "encryption": {"keyId": "default"}, "localRetention": "1m"}
+LEASE = {"TableName": "leases", "Key": {"leaseKey": {"S": "shard"}}}
+
+
+@pytest.fixture(autouse=True)
+def whole_again() -> None:
+    """These stories have installations of their own."""
+
+
+@dataclass
+class Site:
+    cluster: Cluster
+    minio: Minio
+    proxy: BucketProxy
+    folder: Path
+
+    def prepare(self, namespace: str) -> Installation:
+        make_namespace(self.cluster, namespace)
+        installation = Installation(self.cluster, namespace, [])
+        run(installation, f"BUCKET_KEY_ID={ACCESS_KEY} BUCKET_SECRET={SECRET_KEY}\n{SECRETS}", self.folder)
+        installation.kubectl("create", "secret", "generic", "bucket-ca", f"--from-file={self.folder}/ca.crt")
+        return installation
+
+    def values(self, **more: str) -> str:
+        values = {**BUCKET, "endpoint": self.proxy.endpoint, "ca": {"secretName": "bucket-ca"}, **more}
+        (self.folder / "values.json").write_text(json.dumps({"objectStore": values}))
+        return f"--values={self.folder}/values.json"
+
+    def install(self, namespace: str, *arguments: str) -> Installation:
+        with self.cluster.once("kinds"):
+            return release(self.cluster, namespace, "--set=gateway.replicas=1", *arguments)
+
+    def anabranch(self, *arguments: str | Path) -> str:
+        done = subprocess.run(
+            [binary(), *arguments], env=os.environ | self.minio.env(), capture_output=True, text=True, timeout=120
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+
+def certificate(folder: Path, address: str) -> ssl.SSLContext:
+    """Also writes `ca.crt`."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2"
+    leaf = f"-addext subjectAltName=IP:{address} -addext basicConstraints=CA:FALSE -CA ca.crt -CAkey ca.key"
+    for arguments in ("-subj /CN=ca -keyout ca.key -out ca.crt", f"-subj /CN=bucket -keyout tls.key -out tls.crt {leaf}"):
+        subprocess.run(f"{new} {arguments}".split(), cwd=folder, check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(folder / "tls.crt", folder / "tls.key")
+    return context
+
+
+@pytest.fixture
+def site(cluster: Cluster, tmp_path: Path) -> Iterator[Site]:
+    cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
+    host = cluster.state.addresses.host_end
+    with Minio() as minio, BucketProxy(minio.endpoint, 0.03, host, certificate(tmp_path, host)) as proxy:
+        subprocess.run(["bash", "-c", NEW_KEY.removeprefix("$ ")], cwd=tmp_path, check=True)
+        yield Site(cluster, minio, proxy, tmp_path)
+    cluster.kubectl("delete", "namespace", "--wait=false", "--ignore-not-found", "bucket-old", "bucket-new", "bucket-moved")
+
+
+def numbered(kinesis, stream: str) -> dict[int, int]:
+    """The sequence number of each record of a `Producer`."""
+    records = [record for shard in k.read_stream(kinesis, stream).values() for record in shard]
+    return {int(it["Data"].partition(b":")[0]): int(it["SequenceNumber"]) for it in records}
+
+
+def texts(kinesis, stream: str) -> list[bytes]:
+    return [record["Data"] for shard in k.read_stream(kinesis, stream).values() for record in shard]
+
+
+def status(installation: Installation, *arguments: str) -> str:
+    url, key, secret = installation.access()
+    env = os.environ | {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
+    return subprocess.run([binary(), "status", *arguments, "--endpoint-url", url], env=env, capture_output=True, text=True).stdout
+
+
+def state(installation: Installation) -> dict:
+    return json.loads(installation.get("configmap", "anabranch-backup")["data"]["state"])
+
+
+class WithKey(Installation):
+    """A client that has the access key of an earlier installation."""
+
+    key: tuple[str, str]
+
+    def access(self) -> tuple[str, str, str]:
+        return super().access()[0], *self.key
+
+
+def test_a_cluster_restores_a_single_server_and_stops_when_it_is_replaced(site: Site) -> None:
+    flags = ("--object-store", BUCKET["url"], "--backup-interval", "1s")
+    with Server(*flags, env=site.minio.env()) as server:
+        kinesis = k.client(server)
+        kinesis.create_stream(StreamName="orders", ShardCount=1)
+        k.wait_active(kinesis, "orders")
+        kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"server")
+        site.anabranch("backup", "now", BUCKET["url"])
+
+    site.prepare("bucket-moved")
+    moved = site.install("bucket-moved", site.values(**RESTORE, backupInterval="2s"))
+    run(moved, RESTORED, site.folder)
+    kinesis = moved.kinesis(attempts=1)
+    kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"cluster")
+    run(moved, FIRST_POINT, site.folder)
+
+    site.proxy.fault = lambda _: Fault.DENY
+    moved.until("the outage is reported", lambda: "AccessDenied" in moved.condition("orders", "BackupCurrent")["message"], 120)
+    assert moved.condition("orders", "BackupCurrent")["status"] == "False"
+    assert "AccessDenied" in status(moved, "orders")
+    kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"outage")
+
+    owner = state(moved)["claim"]
+    moved.kubectl("scale", "deployment", "anabranch-operator", "--replicas=0")
+    moved.kubectl("wait", "--for=delete", "--timeout=60s", "pod", "--selector=app.kubernetes.io/component=operator")
+    moved.kubectl("delete", "configmap", "anabranch-backup")
+    site.proxy.fault = lambda _: None
+    moved.kubectl("scale", "deployment", "anabranch-operator", "--replicas=1")
+    moved.until("the owner is named", lambda: owner in moved.condition("orders", "BackupCurrent")["message"], 120)
+    moved.kubectl("annotate", "configmap", "anabranch-backup", f"anabranch.dev/take-over={owner}")
+    run(moved, FIRST_POINT, site.folder)
+
+    site.anabranch("backup", "now", BUCKET["url"])
+    site.anabranch("restore", BUCKET["url"], "--data-dir", site.folder / "back", "--recovery-key", site.folder / "recovery-key")
+    with Server(*flags, data_dir=site.folder / "back", env=site.minio.env()) as server:
+        assert texts(k.client(server), "orders") == [b"server", b"cluster", b"outage"]
+
+    def is_refused() -> bool:
+        try:
+            kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"late")
+        except kinesis.exceptions.ClientError:
+            return True
+        return False
+
+    moved.until("the replaced cluster refuses puts", is_refused, 120)
+    moved.until("the status says so", lambda: "Puts fail" in status(moved, "orders"))
+
+
+def test_a_deleted_installation_returns_from_the_bucket(site: Site) -> None:
+    encryption = "--set=encryption.keysSecretName=record-keys,pool.minReplicas=3"
+    key_file = f"--from-literal=encryption-keys.yaml=default: {base64.b64encode(os.urandom(32)).decode()}"
+    site.prepare("bucket-old").kubectl("create", "secret", "generic", "record-keys", key_file)
+    old = site.install("bucket-old", encryption)
+    old.stream("orders", **ORDERS)
+    kinesis, tables = old.kinesis(), old.client("dynamodb")
+    for name in ("source", "copy"):
+        kinesis.create_stream(StreamName=name, ShardCount=1)
+        k.wait_active(kinesis, name, 90)
+    old.pipe("copier", {"stream": "source", "to": {"stream": {"name": "copy"}}})
+    kinesis.put_record(StreamName="source", PartitionKey="a", Data=b"before")
+    consumer = kinesis.register_stream_consumer(StreamARN=k.stream_arn("orders"), ConsumerName="billing")["Consumer"]
+    schema = {"KeySchema": [{"AttributeName": "leaseKey", "KeyType": "HASH"}], "BillingMode": "PAY_PER_REQUEST"}
+    tables.create_table(TableName="leases", AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}], **schema)
+    tables.put_item(TableName="leases", Item={**LEASE["Key"], "checkpoint": {"S": "17"}})
+    old.until("the pipe delivers", lambda: texts(kinesis, "copy") == [b"before"], 120)
+    upgraded = old.run_helm("upgrade", str(CHART), "--reuse-values", site.values())
+    assert upgraded.returncode == 0, upgraded.stderr
+    run(old, FIRST_POINT, site.folder)
+    old.until("the status has the age", lambda: "Newest restore point" in status(old))
+
+    with Producer(old.kinesis(attempts=1), "orders", 200, size=1024) as producer:
+        time.sleep(5)
+        kinesis.update_shard_count(StreamName="orders", TargetShardCount=3, ScalingType="UNIFORM_SCALING")
+        old.until("closed shards have left the volumes", lambda: state(old)["hasSoleCopies"], 240)
+        assert "some records exist only in s3://streams/production" in old.try_upgrade("objectStore.url=").stderr
+        early = dict(producer.acknowledged)
+        found = numbered(kinesis, "orders")
+        assert all(found.get(number) == it.sequence_number for number, it in early.items())
+        key = old.access()[1:]
+        lost_at = time.monotonic()
+        # No last upload: from here on, nothing of the old installation reaches the bucket.
+        site.proxy.fault = lambda _: Fault.FAIL
+        time.sleep(2)
+        site.cluster.kubectl("delete", "namespace", "bucket-old", "--timeout=180s")
+    site.proxy.fault = lambda _: None
+
+    manifests = site.prepare("bucket-new")
+    manifests.apply("DataStream", "orders", ORDERS)
+    started = time.monotonic()
+    installed = site.install("bucket-new", encryption, site.values(**RESTORE))
+    new = WithKey(site.cluster, "bucket-new", installed.helm)
+    new.key = key
+    run(new, RESTORED, site.folder)
+    kinesis = new.kinesis()
+    after = kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"-1:")
+    print(f"first put {time.monotonic() - started:.0f} s after the start of the installation")
+
+    restored = numbered(kinesis, "orders")
+    missing = [it.at for number, it in producer.acknowledged.items() if restored.get(number) != it.sequence_number]
+    print(f"{len(restored)} records restored, {lost_at - min(missing):.1f} s lost")
+    assert lost_at - min(missing) <= LOSS_SECONDS_MAX
+    assert restored[-1] == int(after["SequenceNumber"]) > max(it.sequence_number for it in producer.acknowledged.values())
+    assert len(k.open_shards(kinesis, "orders")) == 3
+    assert new.client("dynamodb").get_item(**LEASE)["Item"]["checkpoint"] == {"S": "17"}
+    assert (
+        kinesis.describe_stream_consumer(ConsumerARN=consumer["ConsumerARN"])["ConsumerDescription"]["ConsumerName"] == "billing"
+    )
+    kinesis.put_record(StreamName="source", PartitionKey="a", Data=b"after")
+    new.until("the pipe continues", lambda: b"after" in texts(kinesis, "copy"), 120)
+    assert texts(kinesis, "copy") == [b"before", b"after"]
+    new.until("all shards have their replicas", lambda: new.condition("orders", "Degraded").get("status") == "False", 180)
+    assert numbered(kinesis, "orders") == restored
+    run(new, FIRST_POINT, site.folder)
+
+    # The backup of the restored cluster, on a single server.
+    site.anabranch("backup", "now", BUCKET["url"])
+    data = site.folder / "drill"
+    site.anabranch("restore", BUCKET["url"], "--data-dir", data, "--recovery-key", site.folder / "recovery-key", "--read-only")
+    flags = ("--object-store", BUCKET["url"], "--credentials", str(data / "credentials.yaml"))
+    with Server(*flags, data_dir=data, anonymous=False, env=site.minio.env()) as server:
+        assert numbered(k.client(server, access_key=key[0], secret_key=key[1]), "orders") == restored

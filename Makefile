@@ -21,7 +21,7 @@ export PATH := $(ANABRANCH_CACHE)/bin:$(PATH)
 
 # The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=… on the command line wins.
 PROFILE = dev
-build nightly bench bench-replicated bench-pipes image dist: PROFILE = release
+build nightly bench bench-replicated bench-pipes bench-tiered image dist: PROFILE = release
 export ANABRANCH_PROFILE = $(PROFILE)
 export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,release)/anabranch
 # BINARIES=FOLDER measures the binaries in that folder, and builds nothing.
@@ -123,6 +123,11 @@ bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Cl
 	@tools/setup/packages.sh pipes
 	@tools/setup/packages.sh java
 	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.pipes $(ARGS)
+
+.PHONY: bench-tiered
+bench-tiered: binaries ## Measure tiered storage, backup and restore against their aims (ARGS="--cases cold --scale 0.1")
+	@$(CARGO) build --locked $(if $(filter release,$(PROFILE)),--release) -p anabranch-bucket --example listing
+	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.tiered $(ARGS)
 
 .PHONY: autoscale-report
 autoscale-report: setup ## Compare the autoscaler with other rules and write its page (TRACES=FOLDER, ARGS=--seeds 1,2)

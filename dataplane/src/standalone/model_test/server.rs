@@ -223,7 +223,7 @@ impl Server {
 
     pub(super) async fn stop(self) {
         self.running
-            .stop(&self.components, Duration::from_secs(10))
+            .stop(&self.components, None, Duration::from_secs(10))
             .await;
     }
 

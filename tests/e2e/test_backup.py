@@ -32,6 +32,7 @@ NEW_KEY, SECRETS, FIRST_POINT, RESTORED = blocks("cluster-backup.md", "console")
 BUCKET, RESTORE = (yaml.safe_load(it)["objectStore"] for it in blocks("cluster-backup.md", "yaml"))
 LOSS_SECONDS_MAX = 15
 ORDERS = {"shards": 2, "pool": "shared", "replication": {"factor": 3}, "encryption": {"keyId": "default"}, "localRetention": "1m"}
+ORDERS["shardLimits"] = {"readCallsPerSecond": "Unlimited", "readBytesPerSecond": "Unlimited"}
 LEASE = {"TableName": "leases", "Key": {"leaseKey": {"S": "shard"}}}
 
 
@@ -196,10 +197,11 @@ def test_a_deleted_installation_returns_from_the_bucket(site: Site) -> None:
         kinesis.update_shard_count(StreamName="orders", TargetShardCount=3, ScalingType="UNIFORM_SCALING")
         old.until("closed shards have left the volumes", lambda: state(old)["hasSoleCopies"], 240)
         assert "some records exist only in s3://streams/production" in old.try_upgrade("objectStore.url=").stderr
-        early = dict(producer.acknowledged)
+        early, producer.rate = dict(producer.acknowledged), 0
         found = numbered(kinesis, "orders")
         assert all(found.get(number) == it.sequence_number for number, it in early.items())
-        key = old.access()[1:]
+        key, producer.rate = old.access()[1:], 200
+        time.sleep(LOSS_SECONDS_MAX + 5)
         lost_at = time.monotonic()
         # No last upload: from here on, nothing of the old installation reaches the bucket.
         site.proxy.fault = lambda _: Fault.FAIL

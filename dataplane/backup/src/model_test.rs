@@ -71,6 +71,8 @@ struct World {
     logs: BTreeMap<ShardUid, Log>,
     /// The parents of running operations whose logs are closed.
     closed: BTreeSet<ShardUid>,
+    /// The ends of the shards that its restore has brought back.
+    restored: BTreeMap<ShardUid, ShardEnd>,
 }
 
 impl World {
@@ -85,6 +87,7 @@ impl World {
             catalog: Snapshot::new(account, Limits::default()),
             logs: BTreeMap::new(),
             closed: BTreeSet::new(),
+            restored: BTreeMap::new(),
         };
         for name in [STREAM, TABLES_STREAM] {
             let (name, uid) = (
@@ -294,6 +297,10 @@ async fn restore_and_check(
     assert_eq!(damage.unwrap(), [""; 0]);
     let plan = plan_restore(&found.snapshot, &point.shards, now, &mut || random.u128(..)).unwrap();
 
+    for (uid, earlier) in &world.restored {
+        let is_whole = plan.archived[uid].end_index >= earlier.end_index;
+        assert!(is_whole, "a second restore has the records of the first");
+    }
     let mut logs = BTreeMap::new();
     let state = &plan.states[0];
     for (uid, end) in plan.archived.iter().chain([(&state.source, &state.span)]) {
@@ -378,7 +385,7 @@ async fn run(seed: u64) -> usize {
             )
         };
         let mut backup = start();
-        // The first point is complete, or at least there.
+        // So that the prefix has a point.
         drop(backup.now().await);
         backend.set_faults(FAULTS);
         for _ in 0..random.usize(1..25) {
@@ -426,11 +433,80 @@ async fn run(seed: u64) -> usize {
         claim = next;
         world = World {
             catalog: plan.catalog,
+            restored: plan.archived,
             logs,
             ..World::new(random.u64(..), &clock)
         };
     }
     restores
+}
+
+#[tokio::test]
+async fn a_log_that_has_lost_entries_stays_behind_until_it_is_closed() {
+    struct Scripted(Arc<Snapshot>, Mutex<ShardEnd>);
+
+    #[async_trait::async_trait]
+    impl Installation for Scripted {
+        fn snapshot(&self) -> Arc<Snapshot> {
+            Arc::clone(&self.0)
+        }
+
+        async fn resources(&self) -> Result<Resources, String> {
+            Ok(Resources::default())
+        }
+
+        async fn upload_tails(&self, _: &Snapshot, request: TailRequest) -> TailReport {
+            let end = self.1.lock().unwrap().clone();
+            let shards = request.shards.iter();
+            shards.map(|(uid, _)| (*uid, Ok(end.clone()))).collect()
+        }
+
+        fn is_deleted(&self, _: StreamUid) -> bool {
+            false
+        }
+
+        fn last_round(&self) -> Option<u64> {
+            Some(0)
+        }
+    }
+
+    let clock = Arc::new(TestClock(AtomicU64::new(1_700_000_000)));
+    let catalog = Arc::new(World::new(1, &clock).catalog);
+    let scripted = Arc::new(Scripted(catalog, Mutex::default()));
+    let bucket = Bucket::over("memory", MemoryBackend::new());
+    let [backup, twin] = [(); 2].map(|()| {
+        let options = BackupOptions {
+            interval: WINDOW,
+            window: WINDOW,
+            recovery_key: None,
+            name: String::new(),
+        };
+        let (installation, clock) = (Arc::clone(&scripted), Arc::clone(&clock));
+        Backup::new(
+            bucket.clone(),
+            Claim::first(1),
+            installation,
+            options,
+            clock,
+        )
+    });
+    twin.check_claim().await.unwrap();
+    for (end_index, is_closed, is_complete) in [
+        (100, false, true),
+        (90, false, false),
+        (110, false, false),
+        (92, true, true),
+    ] {
+        *scripted.1.lock().unwrap() = ShardEnd {
+            end_index,
+            is_closed,
+            ..ShardEnd::default()
+        };
+        assert_eq!(backup.now().await.is_ok(), is_complete, "{end_index}");
+    }
+    // A copy of the disk that has started at the same time stops at the first point of the other.
+    let stopped = twin.now().await;
+    assert!(matches!(stopped, Err(BackupError::Outdated { .. })));
 }
 
 /// `ANABRANCH_SEED` repeats one run.

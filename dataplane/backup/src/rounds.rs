@@ -1,5 +1,6 @@
 //! Writes a restore point in each round. [`anabranch_domain::backup::RoundSpans`] has the order and its reasons.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use anabranch_domain::backup::{
     BackupStatus, Point, PointName, RoundSpans, StoredCatalog, TailRequest, deleted_shards,
 };
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{Timestamp, with_causes};
+use anabranch_domain::{ShardUid, Timestamp, with_causes};
 use anabranch_process::Clock;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
@@ -26,6 +27,9 @@ const COLLECTION_PAUSE_MIN: Duration = Duration::from_millis(500);
 const COLLECTION_PAUSE_MAX: Duration = Duration::from_hours(1);
 /// Expired chunks are looked for less often, because that takes a listing for each shard.
 const EXPIRY_PAUSE_MAX: Duration = Duration::from_hours(24);
+
+const ROLLED_BACK: &str =
+    "its log has lost entries that the backup has, so the backup stays at the earlier state";
 
 #[derive(Clone, Debug)]
 pub struct BackupOptions {
@@ -56,6 +60,14 @@ pub struct Backup {
 struct Progress {
     /// Failed rounds count too, because their point may have arrived.
     round: u64,
+    /// The last round before this process.
+    inherited_round: u64,
+    /// Whether the prefix had a point of this installation, or of the one that it was restored from.
+    has_history: bool,
+    /// The points since `point` that may have arrived.
+    attempted: Vec<PointName>,
+    /// Open shards whose logs have lost entries of the backup, and now use those indexes again.
+    rolled_back: BTreeSet<ShardUid>,
     point: Option<Point>,
     /// The catalog of `point`.
     catalog: Option<Arc<Snapshot>>,
@@ -156,8 +168,28 @@ impl Backup {
             Some(progress) => progress,
             None => progress.insert(self.read_progress().await?),
         };
+        if self.has_twin(progress).await? {
+            self.set_owner(false);
+            let url = bucket.url().to_string();
+            return Err(BackupError::Outdated { url });
+        }
         self.set_owner(true);
         Ok(progress)
+    }
+
+    /// Whether a copy of this server's disk writes points with the same claim.
+    async fn has_twin(&self, progress: &Progress) -> Result<bool, BackupError> {
+        // In a cluster, the point of a former operator may arrive late.
+        if self.installation.last_round().is_none() {
+            return Ok(false);
+        }
+        let newest = progress.point.as_ref().map(|point| point.name);
+        let later = objects::list_points_after(&self.bucket, newest).await?;
+        Ok(later.iter().any(|it| {
+            it.claim == self.claim
+                && it.round > progress.inherited_round
+                && !progress.attempted.contains(it)
+        }))
     }
 
     fn set_owner(&self, is_owner: bool) {
@@ -173,6 +205,8 @@ impl Backup {
         let last_round = self.installation.last_round();
         let mut progress = Progress {
             round: last_round.unwrap_or(0),
+            inherited_round: last_round.unwrap_or(0),
+            has_history: self.claim.generation > 1,
             ..Progress::default()
         };
         let points = objects::list_points(&self.bucket).await?;
@@ -195,7 +229,10 @@ impl Backup {
                 (progress.point, progress.catalog) = (Some(point), Some(catalog));
             }
             // The next round uploads everything that no chunk has.
-            Err(error) if error.is_loss() => warn!(%error, "the newest restore point is unusable"),
+            Err(error) if error.is_loss() => {
+                warn!(%error, "the newest restore point is unusable");
+                progress.has_history = true;
+            }
             Err(error) => return Err(error),
         }
         Ok(progress)
@@ -209,17 +246,24 @@ impl Backup {
         let mut spans = RoundSpans::after(previous.map(|it| it.shards.clone()).unwrap_or_default());
 
         let earlier = self.installation.snapshot();
-        self.upload(&earlier, true, round, &mut spans).await;
+        self.upload(&earlier, true, progress, &mut spans).await;
         let resources = self.installation.resources().await;
         let resources = resources.map_err(BackupError::Installation)?;
         let catalog = self.installation.snapshot();
-        self.upload(&catalog, false, round, &mut spans).await;
+        self.upload(&catalog, false, progress, &mut spans).await;
 
         let catalog_name = self.upload_catalog(progress, &catalog, resources).await?;
         if let Some(before) = &progress.catalog {
             self.record_deletions(before, &catalog, round, time).await?;
         }
         let (shards, behind, reason) = spans.finish(&catalog);
+        // Without an earlier span, a shard that is behind would be restored as empty. An older point is better than that.
+        if let Some(reason) = &reason
+            && progress.has_history
+            && last_complete.is_none()
+        {
+            return Err(BackupError::Incomplete(reason.clone()));
+        }
         let point = Point {
             name: PointName { claim, round, time },
             catalog: catalog_name,
@@ -230,7 +274,9 @@ impl Backup {
         let stored = self.installation.before_point(round).await;
         stored.map_err(BackupError::Installation)?;
         let name = objects::point_name(point.name);
+        progress.attempted.push(point.name);
         objects::write(&self.bucket, &name, point.clone()).await?;
+        progress.attempted.clear();
         (progress.point, progress.catalog) = (Some(point), Some(catalog));
         reason.map_or(Ok(()), |reason| Err(BackupError::Incomplete(reason)))
     }
@@ -240,7 +286,7 @@ impl Backup {
         &self,
         catalog: &Snapshot,
         is_internal: bool,
-        round: u64,
+        progress: &mut Progress,
         spans: &mut RoundSpans,
     ) {
         let streams = catalog.streams.values().map(|stream| &**stream);
@@ -248,11 +294,24 @@ impl Backup {
         if !shards.is_empty() {
             let request = TailRequest {
                 generation: self.claim.generation,
-                round,
+                round: progress.round,
                 shards: shards.clone(),
             };
-            let report = self.installation.upload_tails(catalog, request).await;
-            spans.note(&shards, report);
+            let mut report = self.installation.upload_tails(catalog, request).await;
+            let mut asked: BTreeMap<_, _> = shards.into_iter().collect();
+            for (uid, answer) in &mut report {
+                let (Ok(end), Some(backed_up)) = (&*answer, asked.get_mut(uid)) else {
+                    continue;
+                };
+                if end.is_closed {
+                    // A forced recovery closes a shard where its last replica ends. Its children must not wait for more.
+                    *backed_up = end.end_index.min(*backed_up);
+                } else if end.end_index < *backed_up || progress.rolled_back.contains(uid) {
+                    progress.rolled_back.insert(*uid);
+                    *answer = Err(ROLLED_BACK.to_owned());
+                }
+            }
+            spans.note(&asked.into_iter().collect::<Vec<_>>(), report);
         }
     }
 

@@ -56,6 +56,10 @@ impl Expiry {
         };
         let horizon = shared.clock.horizon(retention);
         let journal = group.journal();
+        if journal.cold_range().is_some_and(|it| it.newest < horizon) {
+            // No trim would store the end of the range. A disk that cannot write must not fail the read.
+            let _ = group.expire_cold(horizon).await;
+        }
         journal.expire_cold(horizon);
         let nothing = Resume {
             log_index: 0,

@@ -193,7 +193,8 @@ pub(super) struct StorageArgs {
     #[command(flatten)]
     bucket: BucketArgs,
 
-    /// How long records stay on the disk if the bucket has them too. At least 1m. On a disk that is 70 % full, they stay for 1m
+    /// How long records stay on the disk if the bucket has them too. At least 1m.
+    /// The last two minutes always stay, and only those on a disk that is 70 % full
     #[arg(
         long, value_name = "TIME", env = "ANABRANCH_LOCAL_RETENTION", default_value = "24h", value_parser = parse_duration,
         help_heading = "Object store"

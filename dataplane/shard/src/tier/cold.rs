@@ -113,7 +113,8 @@ impl Cold<'_> {
                 .await?;
             for entry in block.copies_from(index) {
                 let entry = entry?;
-                if entry.key().index >= end {
+                let is_lost = entry.envelope().first_ordinal >= self.boundary.local.ordinal;
+                if entry.key().index >= end || is_lost {
                     batch.next.log_index = end;
                     break;
                 }
@@ -212,6 +213,11 @@ impl Cold<'_> {
             let chunks = self.chunks(from).await?;
             goes_on = !chunks.is_empty();
             for chunk in &chunks {
+                // The horizon says nothing about entries that are not in the range yet.
+                if chunk.first_index >= local.log_index {
+                    goes_on = false;
+                    break;
+                }
                 goes_on = scan.pass_chunk(chunk);
                 // Entries without records at the end of a log may have no chunk.
                 if scan.start_index >= chunk.end_index && chunk.next_ordinal >= local.ordinal {

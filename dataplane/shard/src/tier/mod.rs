@@ -174,7 +174,7 @@ impl Tier {
                 Some(error @ TierError::Diverged(_)) => problems.push(
                     ServerProblem::warning(
                         format!("Records are not uploaded and stay on the volume: {error}."),
-                        "The volume is an older copy, or a second installation uses the bucket. Stop the other one, or restore from the bucket.",
+                        "The shard was recovered from a replica that lagged, the volume is an older copy, or a second installation uses the bucket.",
                     )
                     .in_shard(*shard),
                 ),

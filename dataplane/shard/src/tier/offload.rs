@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_bucket::{BucketError, Footer};
 use anabranch_domain::Timestamp;
+use anabranch_domain::shard_state::RecentCalls;
 use anabranch_domain::tiering::{ChunkName, Space, TierPolicy};
 use anabranch_raft::{Group, Journal};
 use anabranch_store::LogError;
@@ -62,6 +63,20 @@ impl NextTrim {
     }
 }
 
+/// A horizon from a clock that was ahead must not expire the entries from `first` on, which arrived after its correction. With a
+/// right clock, this changes nothing.
+async fn keep_horizon_before(journal: &Arc<Journal>, first: u64) -> Result<(), LogError> {
+    let time = local::header(journal, first)
+        .await?
+        .map_or(Timestamp::EPOCH, |it| it.time);
+    let lowered = journal.with_mut(|state| {
+        if let Some(cold) = &mut state.cold {
+            cold.expired_before = cold.expired_before.min(time);
+        }
+    });
+    lowered.ok_or(LogError::Reloading)
+}
+
 impl Tier {
     /// Trims the chunks that are due. Returns their number.
     pub(super) async fn offload(
@@ -80,7 +95,10 @@ impl Tier {
             Some(next) if is_current(next) => next,
             other => other.insert(NextTrim::of(group, first, end.next_ordinal).await?),
         };
-        let is_due = |time| policy.is_trim_due(time, end.last_arrival);
+        // A new leader finds the calls that SDKs may retry in its local log.
+        let is_retried =
+            |time: Timestamp| time <= policy.now && policy.now < time.plus(RecentCalls::AGE_MAX);
+        let is_due = |time| policy.is_trim_due(time, end.last_arrival) && !is_retried(time);
         let is_not_uploaded = progress.uploaded.is_some_and(|it| it.end_index <= first);
         if !next.time.is_some_and(is_due) || is_not_uploaded || next.is_waiting(policy) {
             return Ok(0);
@@ -106,6 +124,7 @@ impl Tier {
                 next.missed = Some((next.missed.map_or(policy.now, |it| it.0), policy.now));
                 return Ok(trimmed);
             };
+            keep_horizon_before(journal, first).await?;
             let _no_trim_by_count = shard.shared().offloads.read().await;
             if self.lock().paused.is_some() {
                 return Ok(trimmed);

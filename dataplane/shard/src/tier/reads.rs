@@ -86,7 +86,12 @@ pub(crate) async fn read(
                     _ if !batch.is_empty() => return Ok(batch),
                     Err(_) if if_slow == SlowRead::Wait => return Err(too_slow()),
                     Ok(Err(error)) => return Err(error.into()),
-                    _ if boundary.has(batch.next) => return Ok(batch),
+                    _ if boundary.has(batch.next) => {
+                        // The lag of an empty batch follows from this time. The reader is at least so far behind.
+                        let last_arrival = &mut batch.high_watermark.last_arrival;
+                        *last_arrival = boundary.range.newest.min(*last_arrival);
+                        return Ok(batch);
+                    }
                     _ => resume = batch.next,
                 }
             }

@@ -109,7 +109,7 @@ impl Server {
     async fn tiered() -> Self {
         let server = Self::new();
         server.append(0..60).await;
-        server.world.pass_ms(60_000);
+        server.world.pass_ms(120_000);
         server.settle().await;
         server.append(60..66).await;
         assert!(server.local_start() > 30 && chunks_in(&server.backend).len() > 4);
@@ -284,11 +284,11 @@ async fn a_chunk_that_is_lost_or_damaged_before_the_trim_is_uploaded_again() {
     server.append(0..60).await;
     server.settle().await;
     let chunks = chunks_in(&server.backend);
-    assert_eq!(server.local_start(), 0, "the last minute stays");
+    assert_eq!(server.local_start(), 0, "the last minutes stay");
     damage(&server.backend, chunks[0]);
     server.backend.remove(&chunks[2].to_string());
     server.backend.remove(&chunks[chunks.len() - 1].to_string());
-    server.world.pass_ms(60_000);
+    server.world.pass_ms(120_000);
     server.settle().await;
     server.settle().await;
     assert!(server.local_start() > 30);
@@ -321,7 +321,7 @@ async fn an_outage_keeps_records_on_the_volume_and_is_reported() {
 async fn nothing_moves_during_a_pause_and_state_never_leaves_the_volume() {
     let server = Server::new();
     server.append(0..20).await;
-    server.world.pass_ms(60_000);
+    server.world.pass_ms(120_000);
     server.tier().pause(Some("not claimed".to_owned()));
     server.settle().await;
     assert_eq!(chunks_in(&server.backend), []);
@@ -392,7 +392,7 @@ async fn times_of_a_wrong_clock_neither_block_trims_nor_expire_other_records() {
         server.world.set_ms(hour * 3_600_000);
         server.append(ordinals).await;
     }
-    server.world.pass_ms(60_000);
+    server.world.pass_ms(120_000);
     server.settle().await;
     assert!(server.local_start() > 15);
     let hour = |it: u64| Timestamp::from_secs(it * 3_600);
@@ -429,6 +429,7 @@ async fn a_slow_bucket_gives_empty_polls_and_no_download_starts_twice() {
             break;
         }
         assert!(batch.next == from && !batch.is_at_end());
+        assert_eq!(batch.high_watermark.last_arrival, arrival(59));
         empty_polls += 1;
     }
     assert_eq!(
@@ -441,7 +442,7 @@ async fn a_slow_bucket_gives_empty_polls_and_no_download_starts_twice() {
 async fn many_random_readers_stay_within_the_budget() {
     let server = Server::new();
     server.append(0..2_000).await;
-    server.world.pass_ms(60_000);
+    server.world.pass_ms(120_000);
     server.settle().await;
     server.backend.set_faults(Faults {
         delay: Duration::from_millis(30),
@@ -477,7 +478,7 @@ async fn a_log_that_differs_from_the_bucket_is_neither_uploaded_nor_trimmed() {
         );
         second.world.pass_ms(1);
         second.append(0..count).await;
-        second.world.pass_ms(60_000);
+        second.world.pass_ms(120_000);
         second.settle().await;
         assert_eq!(
             (second.local_start(), second.backend.objects()),
@@ -575,7 +576,7 @@ async fn encrypted_records_stay_encrypted() {
         ..records(&["secret"])
     };
     server.shard().append(append).await.expect("it appends");
-    server.world.pass_ms(60_000);
+    server.world.pass_ms(120_000);
     server.settle().await;
     let entries = server
         .tier()
@@ -609,13 +610,13 @@ async fn a_single_replica_repairs_an_entry_from_the_bucket() {
     assert_eq!(server.registry.damage().counts(), (1, 1));
 }
 
-/// Runs the rounds of a process as if each record were two minutes older.
+/// Runs the rounds of a process as if each record were three minutes older.
 fn start_tiering(cluster: &Cluster, slot: usize, backend: &Arc<MemoryBackend>) {
     let registry = Arc::clone(&cluster.processes[slot].as_ref().expect("it runs").registry);
     let tier = Arc::clone(registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS));
     drop(cluster.begin(slot, |_| async move {
         loop {
-            let now = SystemClock.now().plus(Duration::from_mins(2));
+            let now = SystemClock.now().plus(Duration::from_mins(3));
             tier.round(&registry, &[TARGET], now).await;
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -696,7 +697,7 @@ fn entries_with_asynchronous_durability_are_uploaded_only_once_a_majority_has_sy
     let registry = Arc::clone(&cluster.processes[0].as_ref().expect("it runs").registry);
     let tier = Arc::clone(registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS));
     let failures = cluster.run(0, |_| async move {
-        let later = SystemClock.now().plus(Duration::from_mins(2));
+        let later = SystemClock.now().plus(Duration::from_mins(3));
         tier.round(&registry, &[TARGET], later).await;
         tier.metrics.failures.get()
     });
@@ -709,7 +710,7 @@ fn entries_with_asynchronous_durability_are_uploaded_only_once_a_majority_has_sy
 #[tokio::test(start_paused = true)]
 async fn the_close_of_an_archived_shard_needs_no_chunk() {
     let lost = Server::tiered().await;
-    lost.world.pass_ms(60_000);
+    lost.world.pass_ms(120_000);
     lost.settle().await;
     lost.shard()
         .close(1, vec![ShardId::FIRST])
@@ -787,9 +788,54 @@ async fn a_bucket_that_damages_its_objects_is_reported_and_gets_no_only_copy() {
             registry,
         };
         server.append(0..20).await;
-        server.world.pass_ms(60_000);
+        server.world.pass_ms(120_000);
         server.settle().await;
         assert!(server.problems().contains("is damaged"), "{minutes}");
         assert_eq!(server.local_start(), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_horizon_of_a_clock_that_was_ahead_expires_nothing_after_its_correction() {
+    let (server, hour) = (Server::new(), 3_600_000);
+    server.world.set_ms(200 * hour);
+    server.append(0..10).await;
+    server.world.pass_ms(120_000);
+    server.settle().await;
+    let horizon = Timestamp::from_millis(176 * hour);
+    server.shard().trim(horizon, 99).await.expect("trimmed");
+    server.world.set_ms(128 * hour);
+    server.append(10..40).await;
+    for age_ms in [0, 120_000] {
+        server.world.pass_ms(age_ms);
+        server.settle().await;
+        assert_eq!(server.read(ReadFrom::TrimHorizon).await, numbered(0..40));
+    }
+    assert!(server.local_start() > 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_stay_on_the_volume_while_their_calls_may_be_retried() {
+    let server = Server::new();
+    server.append(0..2).await;
+    for (age_ms, start) in [(119_999, 0), (1, 2)] {
+        server.world.pass_ms(age_ms);
+        server.settle().await;
+        assert_eq!(server.local_start(), start);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_log_that_was_empty_is_compared_with_the_bucket_before_its_first_upload() {
+    let first = Server::tiered().await;
+    let (objects, second) = (
+        first.backend.objects(),
+        Server::on(World::new(), first.backend),
+    );
+    second.settle().await;
+    second.append(0..4).await;
+    second.world.pass_ms(120_000);
+    second.settle().await;
+    assert_eq!(second.backend.objects(), objects);
+    assert!(second.problems().contains("other entries"));
 }

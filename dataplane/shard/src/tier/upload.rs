@@ -27,6 +27,8 @@ pub(super) struct Uploaded {
     previous_time: Option<Timestamp>,
     /// Where listed chunks continue after a gap.
     gap_end: Option<u64>,
+    /// The next ordinal of a log that was not listed, because it had no records.
+    unlisted_at: Option<u64>,
     /// `None` until an entry waits.
     backlog: Option<Backlog>,
 }
@@ -71,7 +73,9 @@ impl Uploaded {
     /// Whether it still describes the log, whose start and leader may have changed.
     pub(super) fn is_current(&self, group: &Group) -> bool {
         let start = group.journal().visible().map(|it| it.start);
+        let next_ordinal = group.journal().high_watermark().map(|it| it.next_ordinal);
         self.term == group.replicated_term()
+            && (self.unlisted_at.is_none() || self.unlisted_at == next_ordinal)
             && start.is_some_and(|start| start <= self.end_index)
             && self.gap_end.is_none_or(|end| self.end_index < end)
     }
@@ -102,9 +106,14 @@ impl Tier {
             end_index: journal.visible().ok_or(LogError::Reloading)?.start,
             previous_time: None,
             gap_end: None,
+            unlisted_at: None,
             backlog: None,
         };
+        let next_ordinal = journal.high_watermark().map(|it| it.next_ordinal);
         let mut goes_on = has_local_records(group).await?;
+        if !goes_on {
+            uploaded.unlisted_at = Some(next_ordinal.ok_or(LogError::Reloading)?);
+        }
         while goes_on {
             let from = uploaded.end_index;
             let chunks = self.bucket.chunks(journal.shard(), from, PAGE).await?;
@@ -156,7 +165,8 @@ impl Tier {
                 since: backlog.since,
                 is_closed: end.phase == ShardPhase::Closed,
             };
-            if !policy.is_upload_due(&waiting) && uploaded.gap_end.is_none() {
+            let is_due = policy.is_upload_due(&waiting) || uploaded.gap_end.is_some();
+            if !is_due || uploaded.unlisted_at.is_some() {
                 return Ok(false);
             }
             let indexes = indexes.start..uploaded.gap_end.unwrap_or(indexes.end);

@@ -111,7 +111,7 @@ fn uploads_and_trims_wait_for_size_age_or_low_space() {
         policy(1, Space::Enough),
         policy(24, Space::Low),
     );
-    let ago = |secs| Timestamp::from_secs(1_000_000 - secs);
+    let ago = |secs: u64| Timestamp::from_secs(1_000_000 - secs);
     let waiting = |records, bytes, secs, is_closed| Waiting {
         records,
         bytes,

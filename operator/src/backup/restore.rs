@@ -9,10 +9,14 @@ use anabranch_backup::restore::{self, Found};
 use anabranch_backup::{Survey, owners, read_point};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{BucketState, NewStreamDefaults, RunningRestore};
-use anabranch_domain::backup::{RestorePlan, plan_restore};
+use anabranch_crds::DesiredStream;
+use anabranch_domain::backup::{BackupStatus, RestorePlan, plan_restore};
+use anabranch_domain::catalog::Stream;
 use anabranch_process::{Clock as _, SystemClock};
+use anabranch_shard_api::KeyFile;
 use anyhow::{Context as _, ensure};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
 use kube::api::ListParams;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -45,6 +49,21 @@ impl BackupController {
         let key = self.options.recovery_key.as_ref();
         let found = restore::find(bucket, args.restore_to, key).await?;
         self.check_settings(&found)?;
+        self.check_keys(&found).await?;
+        for stream in found.snapshot.streams.values() {
+            self.check_applied(stream)?;
+        }
+        if !found.point.behind.is_empty() {
+            let shards = found.point.behind.len();
+            ensure!(
+                found.point.complete_at.is_some() || args.restore_to.is_some(),
+                "the newest point lacks {shards} shards, and its owner has written no complete one: choose a point with restoreTo"
+            );
+            warn!(
+                shards,
+                "the point is partial, so it has some shards as of an earlier time"
+            );
+        }
         info!(point = %found.point.name, "restoring");
         let survey = Survey::of(bucket, &found.point).await?;
         let advice = "the point is incomplete, and restoreTo chooses an earlier one";
@@ -58,6 +77,68 @@ impl BackupController {
             has_objects: false,
         };
         self.state.update(|it| it.restore = Some(restore)).await?;
+        Ok(())
+    }
+
+    /// The `ConfigMap` outlives the release. An installation that has lost everything must not write the newest points.
+    pub(super) async fn drop_stale_claim(&self) -> anyhow::Result<()> {
+        let state = self.state.get().await;
+        let (status, is_restoring) = (&state.report.status, state.restore.is_some());
+        let has_written = status.newest_point.is_some() && !status.is_superseded;
+        if has_written && !is_restoring && self.is_empty().await? {
+            warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
+            let forget = |it: &mut BucketState| {
+                (it.claim, it.report.status) = (None, BackupStatus::default())
+            };
+            self.state.update(forget).await?;
+        }
+        Ok(())
+    }
+
+    /// An application may create its stream again before the restore does. The defaults would then expire the records.
+    fn check_applied(&self, stream: &Stream) -> anyhow::Result<()> {
+        for object in self.catalog.data_streams() {
+            if stream.name.is_internal() || manifests::stream_name(&object) != stream.name.as_str()
+            {
+                continue;
+            }
+            let (name, spec) = (object.name_any(), DesiredStream::of(&object)?);
+            ensure!(
+                spec.retention_hours >= stream.retention_hours,
+                "the DataStream {name} has a shorter retention than in the backup: set it to {}h, or delete the object",
+                stream.retention_hours
+            );
+            ensure!(
+                spec.encryption_key.is_some() || stream.encryption.is_none(),
+                "the DataStream {name} is encrypted in the backup: set its encryption, or delete the object"
+            );
+        }
+        Ok(())
+    }
+
+    /// A restore changes no Secret, so one that exists must have the keys. Only a recovery key lets the operator read it.
+    async fn check_keys(&self, found: &Found) -> anyhow::Result<()> {
+        let (Some(name), Some(_)) = (&self.keys_secret, &self.options.recovery_key) else {
+            return Ok(());
+        };
+        let Some(text) = secrets::key_file(&self.client, &self.namespace, name).await? else {
+            let is_restored = found
+                .secrets
+                .as_ref()
+                .is_some_and(|it| it.key_file.is_some());
+            ensure!(
+                is_restored,
+                "the backup has no encryption keys: create the Secret {name}"
+            );
+            return Ok(());
+        };
+        let known = KeyFile::parse(&text, name.as_ref())?.fingerprints();
+        let mut streams = found.snapshot.streams.values();
+        ensure!(
+            streams.all(|it| it.encryption.is_none())
+                || found.key_fingerprints.iter().all(|it| known.contains(it)),
+            "the Secret {name} lacks encryption keys of the backup: add them, or delete it"
+        );
         Ok(())
     }
 
@@ -129,6 +210,7 @@ impl BackupController {
             replication_factor: args.restore_factor,
         };
         for stream in plan.catalog.streams.values() {
+            self.check_applied(stream)?;
             self.catalog.import_stream(stream, &defaults).await?;
         }
         let running = RunningRestore {

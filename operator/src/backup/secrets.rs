@@ -59,6 +59,17 @@ pub(super) async fn read(
     Ok(secrets)
 }
 
+/// The text of the key file in the Secret `name`, if it exists.
+pub(super) async fn key_file(
+    client: &kube::Client,
+    namespace: &str,
+    name: &str,
+) -> kube::Result<Option<String>> {
+    let api = kube::Api::<Secret>::namespaced(client.clone(), namespace);
+    let secret = api.get_opt(name).await?;
+    Ok(secret.map(|it| texts(&it).remove(KEY_FILE).unwrap_or_default()))
+}
+
 fn portable(secret: Secret) -> Value {
     let mut kept = secret.labels().clone();
     kept.retain(|key, _| key == labels::CREDENTIALS);

@@ -77,6 +77,7 @@ pub(crate) async fn start(
     };
     loop {
         let starting = async {
+            controller.drop_stale_claim().await?;
             if args.restore_if_empty && controller.state.get().await.claim.is_none() {
                 controller.begin_restore(args).await?;
             }

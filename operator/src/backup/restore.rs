@@ -1,0 +1,239 @@
+//! Restores the objects of a backup into an empty namespace. The controllers then create the pods and the logs.
+//!
+//! **Invariant:** the inputs of the plan are stored before the prefix is taken over. So the next operator repeats the same steps.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anabranch_backup::restore::{self, Found};
+use anabranch_backup::{Survey, owners, read_point};
+use anabranch_catalog::Catalog as _;
+use anabranch_catalog_kube::{BucketState, NewStreamDefaults, RunningRestore};
+use anabranch_crds::DesiredStream;
+use anabranch_domain::backup::{BackupStatus, RestorePlan, plan_restore};
+use anabranch_domain::catalog::Stream;
+use anabranch_process::{Clock as _, SystemClock};
+use anabranch_shard_api::KeyFile;
+use anyhow::{Context as _, ensure};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+use kube::api::ListParams;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use super::options::BackupArgs;
+use super::reconcile::BackupController;
+use super::{manifests, secrets};
+
+const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
+const SHARD_PODS: &str = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
+
+impl BackupController {
+    /// Chooses the point, unless there is nothing to restore. The owner of the prefix notices nothing yet.
+    pub(super) async fn begin_restore(&self, args: &BackupArgs) -> anyhow::Result<()> {
+        if self.state.get().await.restore.is_some() {
+            return Ok(());
+        }
+        if !self.is_empty().await? {
+            warn!("nothing is restored, because the namespace has shards or their volumes");
+            return Ok(());
+        }
+        let bucket = &self.bucket;
+        if args.restore_to.is_none() && owners::list(bucket).await?.is_empty() {
+            warn!(
+                url = bucket.url(),
+                "nothing is restored, because no installation has used the prefix"
+            );
+            return Ok(());
+        }
+        let key = self.options.recovery_key.as_ref();
+        let found = restore::find(bucket, args.restore_to, key).await?;
+        self.check_settings(&found)?;
+        self.check_keys(&found).await?;
+        for stream in found.snapshot.streams.values() {
+            self.check_applied(stream)?;
+        }
+        if !found.point.behind.is_empty() {
+            let shards = found.point.behind.len();
+            ensure!(
+                found.point.complete_at.is_some() || args.restore_to.is_some(),
+                "the newest point lacks {shards} shards, and its owner has written no complete one: choose a point with restoreTo"
+            );
+            warn!(
+                shards,
+                "the point is partial, so it has some shards as of an earlier time"
+            );
+        }
+        info!(point = %found.point.name, "restoring");
+        let survey = Survey::of(bucket, &found.point).await?;
+        let advice = "the point is incomplete, and restoreTo chooses an earlier one";
+        survey.check(&found.snapshot).context(advice)?;
+        let damage = restore::tails_to_chunks(bucket, &found.point, &survey, &|_| {}).await?;
+        ensure!(damage.is_empty(), "{advice}: {}", damage.join(", "));
+        let restore = RunningRestore {
+            point: found.point.name,
+            started_at: SystemClock.now(),
+            seed: fastrand::u64(..),
+            has_objects: false,
+        };
+        self.state.update(|it| it.restore = Some(restore)).await?;
+        Ok(())
+    }
+
+    /// The `ConfigMap` outlives the release. An installation that has lost everything must not write the newest points.
+    pub(super) async fn drop_stale_claim(&self) -> anyhow::Result<()> {
+        let state = self.state.get().await;
+        let (status, is_restoring) = (&state.report.status, state.restore.is_some());
+        let has_written = status.newest_point.is_some() && !status.is_superseded;
+        if has_written && !is_restoring && self.is_empty().await? {
+            warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
+            let forget = |it: &mut BucketState| {
+                (it.claim, it.report.status) = (None, BackupStatus::default())
+            };
+            self.state.update(forget).await?;
+        }
+        Ok(())
+    }
+
+    /// An application may create its stream again before the restore does. The defaults would then expire the records.
+    fn check_applied(&self, stream: &Stream) -> anyhow::Result<()> {
+        for object in self.catalog.data_streams() {
+            if stream.name.is_internal() || manifests::stream_name(&object) != stream.name.as_str()
+            {
+                continue;
+            }
+            let (name, spec) = (object.name_any(), DesiredStream::of(&object)?);
+            ensure!(
+                spec.retention_hours >= stream.retention_hours,
+                "the DataStream {name} has a shorter retention than in the backup: set it to {}h, or delete the object",
+                stream.retention_hours
+            );
+            ensure!(
+                spec.encryption_key.is_some() || stream.encryption.is_none(),
+                "the DataStream {name} is encrypted in the backup: set its encryption, or delete the object"
+            );
+        }
+        Ok(())
+    }
+
+    /// A restore changes no Secret, so one that exists must have the keys. Only a recovery key lets the operator read it.
+    async fn check_keys(&self, found: &Found) -> anyhow::Result<()> {
+        let (Some(name), Some(_)) = (&self.keys_secret, &self.options.recovery_key) else {
+            return Ok(());
+        };
+        let Some(text) = secrets::key_file(&self.client, &self.namespace, name).await? else {
+            let is_restored = found
+                .secrets
+                .as_ref()
+                .is_some_and(|it| it.key_file.is_some());
+            ensure!(
+                is_restored,
+                "the backup has no encryption keys: create the Secret {name}"
+            );
+            return Ok(());
+        };
+        let known = KeyFile::parse(&text, name.as_ref())?.fingerprints();
+        let mut streams = found.snapshot.streams.values();
+        ensure!(
+            streams.all(|it| it.encryption.is_none())
+                || found.key_fingerprints.iter().all(|it| known.contains(it)),
+            "the Secret {name} lacks encryption keys of the backup: add them, or delete it"
+        );
+        Ok(())
+    }
+
+    async fn is_empty(&self) -> Result<bool, kube::Error> {
+        let claims =
+            kube::Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), &self.namespace);
+        let claims = claims
+            .list_metadata(&ListParams::default().labels(SHARD_PODS))
+            .await?;
+        Ok(claims.items.is_empty() && self.catalog.shard_origins().is_empty())
+    }
+
+    fn check_settings(&self, found: &Found) -> anyhow::Result<()> {
+        let (own, theirs) = (&self.catalog.snapshot().account, &found.snapshot.account);
+        ensure!(
+            (own.id, &own.region) == (theirs.id, &theirs.region),
+            "the ARNs of the backup need the values accountId \"{}\" and region {}",
+            theirs.id,
+            theirs.region
+        );
+        let mut streams = found.snapshot.streams.values();
+        let encrypted = streams.find(|it| it.encryption.is_some());
+        if let Some(stream) = encrypted.filter(|_| self.keys_secret.is_none()) {
+            anyhow::bail!(
+                "the stream {} is encrypted: set encryption.keysSecretName",
+                stream.name
+            );
+        }
+        Ok(())
+    }
+
+    /// Writes the objects of the chosen point, and returns what their logs need. `None` if no restore is running.
+    pub(super) async fn continue_restore(
+        &self,
+        args: &BackupArgs,
+    ) -> anyhow::Result<Option<RestorePlan>> {
+        let Some(running) = self.state.get().await.restore else {
+            return Ok(None);
+        };
+        let point = read_point(&self.bucket, running.point).await?;
+        let found = restore::open(&self.bucket, point, self.options.recovery_key.as_ref()).await?;
+        let mut random = fastrand::Rng::with_seed(running.seed);
+        let (ends, now) = (&found.point.shards, running.started_at);
+        let plan = plan_restore(&found.snapshot, ends, now, &mut || random.u128(..))?;
+        if running.has_objects {
+            return Ok(Some(plan));
+        }
+        // The write that stored `running` may have failed.
+        self.state.update(|_| {}).await?;
+        let claim = owners::take_over(&self.bucket, running.seed, self.owner()).await?;
+        let own =
+            |state: &mut BucketState| (state.claim, state.has_sole_copies) = (Some(claim), true);
+        self.state.update(own).await?;
+        let (client, namespace) = (&self.client, &self.namespace);
+        if let Some(found) = &found.secrets {
+            let all = secrets::to_objects(found, self.keys_secret.as_deref())?;
+            let created = secrets::create(client, namespace, all, claim.generation).await;
+            created.context("create the Secrets of the backup")?;
+        } else {
+            warn!("no Secrets are restored: that needs a recovery key, during the backup and now");
+        }
+        let objects = self.catalog.data_streams();
+        let applied: BTreeSet<_> = objects.iter().map(manifests::stream_name).collect();
+        let created = manifests::create(client, namespace, &found.manifests, &applied).await;
+        let created = created.context("create the objects of the backup")?;
+        self.wait_for_streams(&created).await?;
+        let defaults = NewStreamDefaults {
+            pool: args.restore_pool.clone(),
+            replication_factor: args.restore_factor,
+        };
+        for stream in plan.catalog.streams.values() {
+            self.check_applied(stream)?;
+            self.catalog.import_stream(stream, &defaults).await?;
+        }
+        let running = RunningRestore {
+            has_objects: true,
+            ..running
+        };
+        self.state.update(|it| it.restore = Some(running)).await?;
+        info!(
+            streams = plan.catalog.streams.len(),
+            "restored the objects, creating the logs"
+        );
+        Ok(Some(plan))
+    }
+
+    /// Until the watch has these `DataStream` objects. The import would otherwise create others.
+    async fn wait_for_streams(&self, objects: &[String]) -> anyhow::Result<()> {
+        let seen = async {
+            while objects.iter().any(|it| self.catalog.object(it).is_none()) {
+                sleep(WATCH_TIMEOUT / 100).await;
+            }
+        };
+        timeout(WATCH_TIMEOUT, seen)
+            .await
+            .context("wait for the new DataStream objects")
+    }
+}

@@ -9,6 +9,9 @@ use crate::group_state::GroupState;
 use crate::types::LeaderId;
 use crate::{Journal, RepairAttempts, recovery};
 
+/// How far from the middle a bisection looks for an entry that is not damaged.
+const DAMAGED_ENTRIES_MAX: usize = 64;
+
 /// Brings the entries that are not applied into memory. Only a crash leaves any that are only on disk.
 pub(crate) async fn load_unapplied(group: &GroupState) -> Result<(), LogError> {
     let journal = &group.journal;
@@ -74,7 +77,7 @@ fn search(
     while LeaderId::of(newest) != LeaderId::of(last) && newest.index < last.index {
         let (mut low, mut high) = (newest.index, last);
         while low + 1 < high.index {
-            let middle = position(low.midpoint(high.index))?;
+            let middle = readable_between(low, high.index, position)?;
             if LeaderId::of(middle) == LeaderId::of(newest) {
                 low = middle.index;
             } else {
@@ -85,4 +88,20 @@ fn search(
         firsts.push(newest);
     }
     Ok(firsts)
+}
+
+/// An entry near the middle between `low` and `high`. So damage keeps a group from starting only where the leader changes.
+fn readable_between(
+    low: u64,
+    high: u64,
+    position: impl Fn(u64) -> Result<Position, LogError>,
+) -> Result<Position, LogError> {
+    let middle = low.midpoint(high);
+    position(middle).or_else(|error| {
+        let after = (middle + 1..high).take(DAMAGED_ENTRIES_MAX);
+        let before = (low + 1..middle).rev().take(DAMAGED_ENTRIES_MAX);
+        let is_damage = error.is_damage();
+        let mut others = after.chain(before).filter(|_| is_damage);
+        others.find_map(|index| position(index).ok()).ok_or(error)
+    })
 }

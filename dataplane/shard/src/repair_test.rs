@@ -210,6 +210,25 @@ fn two_replicas_with_the_same_damage_recover_with_the_third() {
     }
 }
 
+/// A start searches the log for the first entry of each leader.
+#[test]
+fn damage_without_an_intact_copy_does_not_stop_a_log_with_several_leaders() {
+    let (mut cluster, mut appended) = damaged_at(0, &[]);
+    appended.push(cluster.append("under the second leader"));
+    cluster.wait_for_all(&appended);
+    cluster.kill(2);
+    for slot in [0, 1] {
+        cluster.stop(slot);
+        for index in 4..9 {
+            damage(&cluster, slot, index, Damage::HeaderChanged);
+        }
+    }
+    for slot in [0, 1] {
+        cluster.start(slot);
+    }
+    assert_eq!(cluster.append("after").0, 11);
+}
+
 #[test]
 fn a_leader_with_an_unreadable_last_entry_is_replaced() {
     let mut cluster = Cluster::new();

@@ -88,7 +88,7 @@ impl BackupController {
         if has_written && !is_restoring && self.is_empty().await? {
             warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
             let forget = |it: &mut BucketState| {
-                (it.claim, it.report.status) = (None, BackupStatus::default())
+                (it.claim, it.report.status) = (None, BackupStatus::default());
             };
             self.state.update(forget).await?;
         }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_catalog_kube::{
-    CatalogConfig, CatalogObjects, Client, KubernetesCatalog, NewStreamDefaults, Role, TokenReviews,
+    BucketStates, CatalogConfig, CatalogObjects, Client, KubernetesCatalog, NewStreamDefaults,
+    Role, TokenReviews,
 };
 use anabranch_console::TokenReviewer;
 use anabranch_domain::access::Caller;
@@ -65,18 +66,7 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     let tls = super::open_tls(validity.clone(), &options.cluster, tasks, ends)?;
     let shards = (pods, connector_for(tls.as_ref()));
     let services = services(&options, &catalog, shards, &client, &registry, &process).await?;
-    let followed = Arc::clone(&catalog);
-    process.spawn_background(async move { followed.follow().await });
-    let (followed, asked) = (Arc::clone(&catalog), client.clone());
-    process.spawn_background(async move { followed.follow_operator(asked).await });
-    if options.follows_backup {
-        let states =
-            anabranch_catalog_kube::BucketStates::new(client.clone(), &options.cluster.namespace);
-        process.spawn_background(super::backup::follow_reports(
-            states,
-            Arc::clone(&catalog) as _,
-        ));
-    }
+    follow_cluster(&options, &catalog, &client, &process);
     process.spawn_background(save_catalog(state_cache.clone(), Arc::clone(&catalog)));
     maintain(&services, &process);
 
@@ -151,6 +141,24 @@ pub async fn run_gateway(options: GatewayOptions) -> anyhow::Result<()> {
     process.stop(options.shutdown_grace).await;
     info!("stopped");
     Ok(())
+}
+
+/// Keeps `catalog` current: its objects, the state of the operator, and that of the backup.
+fn follow_cluster(
+    options: &GatewayOptions,
+    catalog: &Arc<KubernetesCatalog>,
+    client: &Client,
+    process: &Process,
+) {
+    let followed = Arc::clone(catalog);
+    process.spawn_background(async move { followed.follow().await });
+    let (followed, asked) = (Arc::clone(catalog), client.clone());
+    process.spawn_background(async move { followed.follow_operator(asked).await });
+    if options.follows_backup {
+        let states = BucketStates::new(client.clone(), &options.cluster.namespace);
+        let catalog = Arc::clone(catalog) as _;
+        process.spawn_background(super::backup::follow_reports(states, catalog));
+    }
 }
 
 fn catalog_config(options: &GatewayOptions) -> CatalogConfig {

@@ -93,12 +93,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
-    let mut pages = admin(
-        Arc::clone(&store),
-        shards,
-        store_metrics.clone(),
-        registry.clone(),
-    );
+    let (metrics, all_metrics) = (store_metrics.clone(), registry.clone());
+    let mut pages = admin(Arc::clone(&store), shards, metrics, all_metrics);
     let readiness = Readiness::guard(&mut pages);
     let pages = pages.service_with_liveness(AdminPages::new(), liveness(Arc::clone(&store)));
     if let Some(address) = options.admin_listen {
@@ -119,13 +115,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     };
     service.register_shards().map_err(anyhow::Error::msg)?;
     let stored = served.registry.registered();
-    tiering::connect(
-        &served.registry,
-        bucket,
-        &stored,
-        (&options.storage, &registry),
-    )
-    .await?;
+    let settings = (&options.storage, &registry);
+    tiering::connect(&served.registry, bucket, &stored, settings).await?;
     let backup = BackupServer::start(&options, &service, (&tasks, &stop_background)).await?;
     let registry = Arc::clone(&served.registry);
     keeper.resume(&registry, &stored).await;
@@ -158,7 +149,20 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     info!(listen = %listening, pod = %options.pod, "ready");
     let signal = signal.await?;
     info!(signal, "stopping");
-    // Move the leaders before refusing requests, so that writes continue at the new leaders without an error.
+    let stops = (&stop_requests, &stop_background);
+    stop(&options, &served, &peers, serving, stops, &tasks).await;
+    Ok(())
+}
+
+/// Moves the leaders before it refuses requests, so that writes continue at the new leaders without an error.
+async fn stop(
+    options: &ShardOptions,
+    served: &ServedShards,
+    peers: &Arc<Peers>,
+    serving: impl Future,
+    (stop_requests, stop_background): (&CancellationToken, &CancellationToken),
+    tasks: &TaskTracker,
+) {
     peers.leave().await;
     served.registry.transfer_leadership().await;
     stop_requests.cancel();
@@ -171,7 +175,6 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let _ = tokio::time::timeout(options.shutdown_grace, tasks.wait()).await;
     served.registry.stop().await;
     info!("stopped");
-    Ok(())
 }
 
 /// Applies changes of the key file until the future is dropped.

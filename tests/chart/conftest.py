@@ -55,7 +55,7 @@ def kubectl() -> Iterator[Kubectl]:
 def _prepared(kubectl: Kubectl) -> Kubectl:
     for file in sorted(DEFINITIONS.glob("*.yaml")):
         kubectl("apply", "--server-side", "--filename", file)
-        kubectl("wait", "--for=condition=Established", "--timeout=30s", f"crd/{file.stem}.anabranch.dev")
+        kubectl.until_established(f"crd/{file.stem}.anabranch.dev")
     if f"namespace/{NAMESPACE}" not in kubectl("get", "namespaces", "--output", "name").split():
         kubectl("create", "namespace", NAMESPACE)
         # What a controller would make; pods are refused without it.

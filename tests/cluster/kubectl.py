@@ -42,6 +42,11 @@ class Kubectl:
         """Server-side, so that what is applied twice or by two is told apart."""
         return self("apply", "--server-side", "--filename", "-", *arguments, stdin=manifest)
 
+    def until_established(self, *definitions: object) -> None:
+        """`kubectl wait` fails for a CRD that has no conditions yet."""
+        wait = ("wait", "--for=condition=Established", "--timeout=30s", *definitions)
+        self.until("the definitions are established", lambda: self(*wait))
+
     def until(self, what: str, question: Callable[[], object], seconds: float = PATIENCE_SECONDS) -> object:
         """Ask until the answer is true; an answer that is an error is asked again, because much is an error for a while."""
         began = time.monotonic()

@@ -61,7 +61,7 @@ class ApiServer:
         self.kubectl = Kubectl(programs / "kubectl", self.state.kubeconfig)
         lifecycle.wait_for_api(self.state, self.kubectl)
         self.kubectl("apply", "--server-side", "--filename", ROOT / "crds" / "yaml")
-        self.kubectl("wait", "--for=condition=Established", "--timeout=60s", "crd", "--all")
+        self.kubectl.until_established("crd", "--all")
 
     def __exit__(self, *_: object) -> None:
         if self.state.exists:

@@ -85,7 +85,7 @@ def test_a_gateway_generates_the_keys_of_a_rendered_chart(cluster) -> None:
     rendered = subprocess.run([*helm, "--no-hooks"], capture_output=True, text=True, check=True).stdout
     with cluster.once("kinds"):
         installation.kubectl("apply", "--server-side", "--force-conflicts", "--filename", CHART / "crds")
-        installation.kubectl("wait", "--for=condition=Established", "--filename", CHART / "crds")
+        installation.cluster.kubectl.until_established("--filename", CHART / "crds")
     keys = []
     for _ in range(2):
         cluster.kubectl.apply(rendered, "--namespace=rendered")

@@ -60,7 +60,7 @@ def api_server(source: Path, scratch: Path) -> Iterator[int]:
 def create_stream(kubectl: Kubectl, source: Path) -> None:
     """The objects that the operator would write."""
     kubectl("apply", "--server-side", "--filename", source / "crds/yaml")
-    kubectl("wait", "--for=condition=Established", "--timeout=60s", "crd", "--all")
+    kubectl.until_established("crd", "--all")
     kubectl("create", "namespace", NAMESPACE)
     created, uid = datetime.datetime.fromtimestamp(START, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.000Z"), "ab" * 16
     spec = {"stream": "expiring", "streamName": "expiring", "streamUid": uid, "pool": "pool", "replicas": NAMES}

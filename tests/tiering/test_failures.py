@@ -79,7 +79,9 @@ def test_an_outage_stops_no_put_no_local_read_and_no_restart(tiered):
     assert follow(tiered.kinesis, local) == tiered.written[1:]
     with k.refused("InternalFailure"):
         tiered.read()
-    assert tiered.metric(OFFLOADED) == 0 < tiered.metric("anabranch_tier_failures_total")
+    # The backup may have reported the problem first.
+    tiered.wait_for("anabranch_tier_failures_total", 1)
+    assert tiered.metric(OFFLOADED) == 0
 
     # A put whose response is lost counts for nothing, and nothing is cleaned up after it.
     tiered.proxy.fault = lambda request: Fault.LOSE_RESPONSE if request.kind == "PUT" and "/shards/" in request.key else None

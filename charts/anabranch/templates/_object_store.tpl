@@ -1,6 +1,6 @@
 {{/* The URL of the bucket, or nothing. A release from before this value has no `objectStore` under `--reuse-values`. */}}
 {{- define "anabranch.objectStore" -}}
-{{- (.Values.objectStore).url -}}
+{{- (.Values.objectStore).url | default "" -}}
 {{- end -}}
 
 {{- define "anabranch.restores" -}}

@@ -6,7 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use anabranch_crds::condition::ConditionUpdate;
 use anabranch_crds::labels;
-use anabranch_domain::catalog::{Account, Change, IncreaseRetention, ScaleStream, StreamDeleted};
+use anabranch_domain::catalog::{
+    Account, Change, IncreaseRetention, MergeShards, ScaleStream, StartStreamEncryption,
+    StreamDeleted, UpdateShardCount,
+};
 use anabranch_domain::quota::Limits;
 use anabranch_process::{SystemClock, SystemEntropy};
 use http::{Method, Request, Response, StatusCode};
@@ -29,6 +32,8 @@ struct ServerState {
     version: u64,
     /// A patch of another client (path, patch) that runs right before the next one.
     concurrent_patch: Option<(String, Value)>,
+    /// An object that another client changes after each request.
+    contended: Option<String>,
     patches: usize,
 }
 
@@ -47,6 +52,10 @@ impl Server {
         let body = body.collect().await.expect("a readable body").to_bytes();
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let (status, response) = self.handle(&head.method, head.uri.path(), body);
+        let mut state = self.0.lock().expect("not poisoned");
+        if let Some(path) = state.contended.clone() {
+            state.patch(path, &json!({}));
+        }
         let body = serde_json::to_vec(&response).expect("valid JSON");
         let mut response = Response::new(Full::new(body.into()));
         *response.status_mut() = status;
@@ -126,6 +135,10 @@ const STREAMS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/datastrea
 const SHARDS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/shards";
 
 fn catalog(server: &Server, role: Role) -> KubernetesCatalog {
+    catalog_with(server, role, Limits::unlimited())
+}
+
+fn catalog_with(server: &Server, role: Role, limits: Limits) -> KubernetesCatalog {
     let account = Account::new(
         "000000000000".parse().expect("a valid account ID"),
         "us-east-1".parse().expect("a valid region"),
@@ -136,7 +149,6 @@ fn catalog(server: &Server, role: Role) -> KubernetesCatalog {
         new_streams: NewStreamDefaults::default(),
     };
     let clock = Arc::new(SystemClock);
-    let limits = Limits::unlimited();
     KubernetesCatalog::new(server.client(), config, clock, account, limits)
 }
 
@@ -250,6 +262,54 @@ async fn a_change_of_an_outdated_object_is_refused() {
         (&json!("48h"), &json!("shop"))
     );
     assert!(patches > 1, "the change was not retried");
+}
+
+#[tokio::test]
+async fn a_change_that_has_taken_effect_succeeds_although_the_operator_changes_its_stream() {
+    let stream = || "clicks".parse().expect("a valid name");
+    let shard = |index| ShardId::new(index).expect("a valid index");
+    let merge = MergeShards {
+        stream: stream(),
+        shard: shard(0),
+        adjacent: shard(1),
+        reason: String::new(),
+    };
+    let scale = UpdateShardCount {
+        stream: stream(),
+        target: 4,
+        reason: String::new(),
+    };
+    let encrypt = StartStreamEncryption {
+        stream: stream(),
+        key: "key".parse().expect("a valid key ID"),
+    };
+    for (change, shards, uses) in [
+        (Change::from(merge), 1, None),
+        (scale.into(), 4, Some("shardCountUpdates")),
+        (encrypt.into(), 2, Some("encryptionStarts")),
+    ] {
+        let (server, path) = (Server::default(), format!("{STREAMS}/clicks"));
+        create_data_stream(&server, &json!({}));
+        initialized(&server).await;
+        for (path, phase) in [
+            (path.clone(), "Active"),
+            (format!("{SHARDS}/clicks-0"), "Open"),
+            (format!("{SHARDS}/clicks-1"), "Open"),
+        ] {
+            let status = json!({ "status": { "phase": phase } });
+            server.handle(&Method::PATCH, &path, status);
+        }
+        let gateway = catalog_with(&server, Role::Gateway, Limits::aws());
+        list(&gateway, &server);
+        server.0.lock().expect("not poisoned").contended = Some(path.clone());
+        gateway.commit(change).await.expect("committed");
+        let object = server.object(&path);
+        assert_eq!(object["spec"]["shards"], shards);
+        if let Some(uses) = uses {
+            let times = object["status"]["recentUses"][uses].as_array();
+            assert_eq!(times.map(Vec::len), Some(1), "{object}");
+        }
+    }
 }
 
 #[tokio::test]

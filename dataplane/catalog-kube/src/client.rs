@@ -1,5 +1,5 @@
-//! Writes to the API server. Each write names the object version that the decision is based on, so a concurrent change
-//! leads to a conflict.
+//! Writes to the API server. Each write that decides names the object version that the decision is based on, so a concurrent
+//! change leads to a conflict.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -163,6 +163,10 @@ where
             let body = Patch::Merge(with_version(body, version.as_deref()));
             api.patch_status(name, &params, &body).await
         }
+        Verb::Amend(body) if body["status"].is_null() => {
+            api.patch(name, &params, &Patch::Merge(body)).await
+        }
+        Verb::Amend(body) => api.patch_status(name, &params, &Patch::Merge(body)).await,
         Verb::RemoveFinalizer => {
             let Some(object) = api.get_opt(name).await.map_err(failed)? else {
                 return Ok(None);

@@ -76,7 +76,7 @@ impl Server {
                 object["metadata"]["creationTimestamp"] = json!("2023-11-14T22:13:20Z");
                 object
             }
-            Verb::Patch(body) | Verb::PatchStatus(body) => {
+            Verb::Patch(body) | Verb::PatchStatus(body) | Verb::Amend(body) => {
                 let mut object = self.objects[&key].clone();
                 apply_merge_patch(&mut object, body);
                 object

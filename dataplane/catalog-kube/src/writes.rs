@@ -42,6 +42,9 @@ pub(crate) enum Verb {
     Patch(Value),
     /// A merge patch of the status.
     PatchStatus(Value),
+    /// A merge patch of spec or status without an object version. An earlier write has made its change take effect, so a
+    /// conflict must not have that change planned again.
+    Amend(Value),
     Delete,
     /// Remove the finalizer of Anabranch.
     RemoveFinalizer,
@@ -180,6 +183,11 @@ impl<'a> Planner<'a> {
                 }
                 ObjectKey::Account => self.write_account(),
                 ObjectKey::Shard(..) => {}
+            }
+        }
+        for write in self.writes.iter_mut().skip(1) {
+            if let Verb::Patch(body) | Verb::PatchStatus(body) = &mut write.verb {
+                write.verb = Verb::Amend(body.take());
             }
         }
     }

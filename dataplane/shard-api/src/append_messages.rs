@@ -62,6 +62,7 @@ pub(crate) fn many_to<'a>(
         appends,
         records,
         call: put.call.map(|call| calls::part_to(call, indexes)),
+        throttled_records: 0,
     }
 }
 

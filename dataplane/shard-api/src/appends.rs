@@ -1,21 +1,26 @@
 //! Sends the parts of a put to one pod, in one message. Small messages share a gRPC stream, and each large one is a unary
 //! call. A pod of an earlier release gets one message for each part.
 
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use anabranch_domain::Record;
 use anabranch_net::{NumberedRequest, NumberedResponse, RequestBatches, RpcClient, Transport};
+use anabranch_process::Admission;
 use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use tokio::time::Instant;
 use tonic::{Code, Response, Status};
 
+use crate::pod_window::{NoRoom, PodWindow};
 use crate::proto::refused::Reason;
 use crate::proto::{self as pb, append_call_result, append_response};
+use crate::redirects::LeaderError;
 use crate::remote::Client;
 use crate::responses::{describe, within};
-use crate::{Put, PutPart, append_messages, refused};
+use crate::{Attempt, Put, PutPart, append_messages, refused};
 
 /// Messages with more data use a unary call: its overhead is small in comparison, and other appends do not queue behind it.
 const STREAMED_BYTES_MAX: usize = 64 << 10;
@@ -30,6 +35,9 @@ pub(crate) struct PodAppender {
     single: RpcClient<pb::AppendCall, pb::AppendCallResult>,
     /// When the pod last answered `AppendMany` with `UNIMPLEMENTED`.
     unimplemented_at: Mutex<Option<Instant>>,
+    window: PodWindow,
+    /// Records that were throttled here, and of which the pod does not know yet.
+    throttled_records: AtomicU32,
 }
 
 impl PodAppender {
@@ -39,11 +47,57 @@ impl PodAppender {
             single: RpcClient::new(AppendTransport(client.clone())),
             client,
             unimplemented_at: Mutex::default(),
+            window: PodWindow::new(),
+            throttled_records: AtomicU32::new(0),
         }
     }
 
-    /// One response for each of `parts`, within `time_limit`. If there is none from the pod, it is an unknown outcome.
+    /// One response for each of `parts`, within `time_limit` after it has room. If there is none from the pod, it is an unknown outcome.
     pub(crate) async fn append<'a>(
+        &self,
+        put: Put<'_>,
+        parts: impl ExactSizeIterator<Item = &'a PutPart> + Clone,
+        time_limit: Duration,
+    ) -> Result<Vec<pb::AppendResponse>, LeaderError> {
+        // A repeated append may be stored already. An SDK retries a throttled `PutRecord`, and only the shard can tell that
+        // retry from one of another call with the same ID.
+        if put.records.len() == 1 || parts.clone().any(|it| it.attempt == Attempt::Repeated) {
+            return Ok(self.send(put, parts, time_limit).await);
+        }
+        let bytes_of = |part| put.records_of(part).map(Record::counted_len).sum::<usize>();
+        let bytes = parts
+            .clone()
+            .map(|it| bytes_of(it) + Admission::OVERHEAD_BYTES);
+        match self.window.enter(bytes.sum()).await {
+            Ok(in_flight) => {
+                let responses = self.send(put, parts, time_limit).await;
+                let (mut appended, mut unknown) = (0, 0);
+                for outcome in responses.iter().filter_map(|it| it.outcome.as_ref()) {
+                    match outcome {
+                        append_response::Outcome::Appended(_) => appended += 1,
+                        append_response::Outcome::Refused(it) => {
+                            unknown += usize::from(it.reason() == Reason::OutcomeUnknown);
+                        }
+                    }
+                }
+                in_flight.finish(appended, unknown);
+                Ok(responses)
+            }
+            Err(NoRoom::Overloaded) => Ok(parts.map(|part| self.throttle(part)).collect()),
+            Err(NoRoom::Stalled) => Err(LeaderError::Stalled),
+        }
+    }
+
+    fn throttle(&self, part: &PutPart) -> pb::AppendResponse {
+        let count = u32::try_from(part.places.len()).expect("a request has fewer records");
+        self.throttled_records.fetch_add(count, Relaxed);
+        pb::AppendResponse {
+            throttled: (0..count).collect(),
+            outcome: None,
+        }
+    }
+
+    async fn send<'a>(
         &self,
         put: Put<'_>,
         parts: impl ExactSizeIterator<Item = &'a PutPart> + Clone,
@@ -56,7 +110,8 @@ impl PodAppender {
         };
         if lock().is_none_or(|at| at.elapsed() > EARLIER_RELEASE_FOR) {
             let of_pod = time_limit.saturating_sub(RESPONSE_MARGIN);
-            let request = append_messages::many_to(put, parts.clone(), of_pod);
+            let mut request = append_messages::many_to(put, parts.clone(), of_pod);
+            request.throttled_records = self.throttled_records.swap(0, Relaxed);
             let status = match within(time_limit, self.send_many(request)).await {
                 Ok(response) if response.results.len() == parts.len() => return response.results,
                 Ok(response) if response.malformed.is_empty() => {

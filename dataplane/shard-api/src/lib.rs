@@ -22,6 +22,7 @@ mod key_rotation;
 mod known_addresses;
 pub mod load_reports;
 pub mod messages;
+mod pod_window;
 mod position;
 mod problems;
 pub mod proto;

@@ -33,6 +33,8 @@ pub(crate) enum LeaderError {
     NoAddress(Status),
     #[error("the shard has no leader yet")]
     NoLeader,
+    #[error("the pod has not completed its earlier appends")]
+    Stalled,
     #[error("{}", describe(.0))]
     NoResponse(Status),
 }

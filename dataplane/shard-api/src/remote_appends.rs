@@ -90,16 +90,14 @@ impl RemoteShards {
                 let limits = pending.iter().map(|it| append_timeout(&it.part.shard));
                 let time_limit = limits.min().unwrap_or_default();
                 let parts = pending.iter().map(Pending::part);
-                Ok(connection.appends.append(put, parts, time_limit).await)
+                connection.appends.append(put, parts, time_limit).await
             }
-            Err(no_address) => {
-                // The pod may be down for long while other replicas lead.
-                for it in &pending {
-                    self.note_leader(&it.part.shard, name, None);
-                }
-                Err(LeaderError::NoAddress(no_address))
-            }
+            Err(no_address) => Err(LeaderError::NoAddress(no_address)),
         };
+        // The pod may be down for long while other replicas lead.
+        for it in pending.iter().filter(|_| responses.is_err()) {
+            self.note_leader(&it.part.shard, name, None);
+        }
         (pod, pending, responses)
     }
 

@@ -254,3 +254,23 @@ async fn a_malformed_request_writes_nothing() {
     }
     assert!(cluster.read(&shard).await.expect("read").is_empty());
 }
+
+#[tokio::test]
+async fn records_that_a_gateway_throttles_for_a_pod_count_as_its_overload() {
+    let cluster = cluster(1, Limits::unlimited()).await;
+    let mut client = cluster.shards.client(&pod(0)).expect("a client");
+    for throttled_records in [3, 0, 4] {
+        let request = pb::AppendManyRequest {
+            throttled_records,
+            ..pb::AppendManyRequest::default()
+        };
+        client.append_many(request).await.expect("a response");
+    }
+    let budget = cluster.pods[0].budget();
+    assert!(!budget.overloaded_for().is_zero());
+    let registry = prometheus::Registry::new();
+    budget.register(&registry).expect("new metrics");
+    let text = prometheus::TextEncoder::new().encode_to_string(&registry.gather());
+    let line = "anabranch_overload_throttled_records_total{cause=\"delay\"} 7";
+    assert!(text.expect("encoded").contains(line));
+}

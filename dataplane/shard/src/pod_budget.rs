@@ -91,6 +91,13 @@ impl PodBudget {
         self.appends.note_refused();
     }
 
+    /// Counts records that a gateway has not sent, because this pod was too slow for them.
+    pub(crate) fn note_throttled_by_gateway(&self, records: u32) {
+        self.appends.note_refused();
+        let throttled = self.throttled.with_label_values(&[Overload::Delay.name()]);
+        throttled.inc_by(records.into());
+    }
+
     pub(crate) fn problem(&self) -> Option<ServerProblem> {
         (self.overloaded_for() >= Overloaded::AFTER).then(|| {
             ServerProblem::warning(

@@ -38,6 +38,10 @@ impl AppendService {
         mut request: pb::AppendManyRequest,
     ) -> pb::AppendManyResponse {
         let deadline = Instant::now() + Duration::from_millis(request.time_limit_ms.into());
+        if request.throttled_records > 0 {
+            let budget = self.served.registry.budget();
+            budget.note_throttled_by_gateway(request.throttled_records);
+        }
         let (id, key_id) = (request.id, std::mem::take(&mut request.key_id));
         let (results, malformed) = match append_messages::many_from(request) {
             Ok(appends) => {

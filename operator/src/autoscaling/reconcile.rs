@@ -159,10 +159,13 @@ impl Autoscaling {
         self.metrics.streams.retain(&labels.collect());
     }
 
-    /// The stream of `object`, if it is serving and autoscaled. Clears the report of a stream that is not autoscaled.
+    /// The stream of `object`, if it is serving, intact and autoscaled. Clears the report of a stream that is not autoscaled.
     fn scaled<'a>(&self, object: &'a DataStream) -> Option<ScaledStream<'a>> {
         let name = object.name_any();
         let stream = self.catalog.stream_of(&name).filter(|it| it.is_serving())?;
+        if policy::has_lost_data(object) {
+            return None;
+        }
         let limits = policy::limits(object);
         let Some(policy) = policy::settings(object).policy(&stream, &limits, self.clock.now())
         else {

@@ -85,6 +85,10 @@ impl ShardRegistry {
         manifest: &ShardManifest,
         shard: &OwnedShardRef,
     ) -> Result<Option<Arc<ShardHandle>>, LogError> {
+        // A log that this pod has without a bucket has all records.
+        if self.tier().is_none() && manifest.has(shard.uid) {
+            return Ok(None);
+        }
         let listed = self
             .archives
             .listed(shard)

@@ -185,3 +185,29 @@ async fn a_pod_starts_only_with_a_bucket_that_has_its_archived_shards() {
     assert!(!starts(Some(MemoryBackend::new())).await);
     assert!(starts(Some(backend)).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_without_a_bucket_looks_only_for_shards_that_it_lacks_and_names_the_flag() {
+    let (archive, _) = archived(&MemoryBackend::new()).await;
+    let world = World::new();
+    let (pod, manifest) = (
+        world.registry(),
+        ShardManifest::open(world.store.clone(), 1),
+    );
+    let manifest = manifest.await.expect("opened");
+    pod.find_archives_with(move |_| {
+        Some(ListedArchive {
+            archive,
+            horizon: Timestamp::EPOCH,
+            retention_hours: 24,
+        })
+    });
+    let stored = crate::archive_copy::tests::archived(StreamUid::from_bits(7), SHARD.to_bits());
+    let message = stored.to_message().shard.expect("set");
+    let wanted = anabranch_shard_api::messages::shard_from(Some(&message)).expect("valid");
+    let shard = pod.archived(&manifest, &wanted).await.expect("opened");
+    let read = ordinals(&shard.expect("listed"), ReadFrom::TrimHorizon).await;
+    assert!(read.is_err_and(|error| error.to_string().contains("--object-store")));
+    manifest.add(SHARD, message).await.expect("stored");
+    assert!(matches!(pod.archived(&manifest, &wanted).await, Ok(None)));
+}

@@ -142,15 +142,19 @@ impl Archiver {
         }
     }
 
-    /// Runs until dropped.
+    /// Runs until dropped. Without a bucket, it ends once no shard is archived: none can become so.
     pub(super) async fn run(mut self) {
         let mut versions = self.catalog.subscribe();
         loop {
             versions.mark_unchanged();
-            if self.catalog.is_listed()
-                && let Err(failure) = self.round().await
-            {
-                warn!(%failure, "archived shards not stored, retrying");
+            if self.catalog.is_listed() {
+                if let Err(failure) = self.round().await {
+                    warn!(%failure, "archived shards not stored, retrying");
+                } else if self.served.registry.tier().is_none()
+                    && self.manifest.archive_copy().all().is_empty()
+                {
+                    return;
+                }
             }
             self.served.close_idle_archives(&self.manifest);
             sleep(ROUND_PAUSE).await;

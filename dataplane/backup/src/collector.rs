@@ -5,14 +5,14 @@
 use std::collections::hash_map::{Entry, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use anabranch_bucket::Bucket;
+use anabranch_bucket::{Bucket, CHUNKS_PAGE};
 use anabranch_domain::backup::{Coverage, KeptPoints, first_kept};
 use anabranch_domain::{ShardUid, Timestamp};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tracing::{debug, warn};
 
 use crate::objects::{self, CATALOGS, DELETIONS, Deletions, TAILS, round_of};
-use crate::survey::{PAGE, list_chunks};
+use crate::survey::list_chunks;
 use crate::{BackupError, CONCURRENT_REQUESTS, Claim, holds, owners};
 
 pub(crate) struct Collector<'a> {
@@ -116,7 +116,7 @@ impl Collector<'_> {
             }
             garbage.push(tail.name);
             // A pass is long, and an error must not lose all of it.
-            if garbage.len() == PAGE {
+            if garbage.len() == CHUNKS_PAGE {
                 self.delete(std::mem::take(&mut garbage)).await?;
             }
         }
@@ -147,13 +147,13 @@ impl Collector<'_> {
     async fn collect_chunks(&self, shard: ShardUid, end_index: u64) -> Result<(), BackupError> {
         let mut from = 0;
         loop {
-            let page = self.bucket.chunk_objects(shard, from, PAGE).await?;
+            let page = self.bucket.chunk_objects(shard, from, CHUNKS_PAGE).await?;
             let old = || {
                 page.iter()
                     .take_while(|(chunk, _)| chunk.end_index <= end_index)
             };
             let names: Vec<_> = old().map(|(chunk, _)| chunk.to_string()).collect();
-            let is_last = names.len() < PAGE;
+            let is_last = names.len() < CHUNKS_PAGE;
             self.delete(names).await?;
             // Without its marker, a chunk would count again.
             let markers = old()
@@ -169,7 +169,7 @@ impl Collector<'_> {
 
     /// Checks the claim and the holds before each batch: a restore may have begun to use the objects.
     async fn delete(&self, names: Vec<String>) -> Result<(), BackupError> {
-        for batch in names.chunks(PAGE) {
+        for batch in names.chunks(CHUNKS_PAGE) {
             let standing = owners::standing(self.bucket, &self.claim).await?;
             owners::require(self.bucket, self.claim, standing)?;
             holds::require_none(self.bucket, self.claim, self.now).await?;

@@ -67,6 +67,26 @@ impl Log {
     fn part(&self, from: u64, to: u64) -> &[Entry] {
         &self.entries[usize::try_from(from).unwrap()..usize::try_from(to).unwrap()]
     }
+
+    fn checksum_before(&self, index: u64) -> Option<u32> {
+        let last = usize::try_from(index.checked_sub(1)?).unwrap();
+        let last = self.entries.get(last)?;
+        Some(last.envelope().checksum(last.key().shard))
+    }
+
+    /// Adds the unexpired entries from `from` on to a tail.
+    async fn upload(&self, from: u64, writer: &mut TailWriter<'_>) -> ShardEnd {
+        for entry in self.part(from.max(self.start), self.end()) {
+            let previous = self.checksum_before(entry.key().index);
+            writer.push(entry.clone(), previous).await;
+        }
+        ShardEnd {
+            start_index: self.start,
+            end_index: self.end(),
+            last_checksum: self.checksum_before(self.end()),
+            ..ShardEnd::default()
+        }
+    }
 }
 
 struct World {
@@ -272,14 +292,7 @@ impl Installation for Model {
             if let Some(from) = known.resend_from {
                 (backed_up, chunked) = (from, 0);
             }
-            for entry in log.part(backed_up.max(chunked).max(log.start), log.end()) {
-                writer.push(entry.clone()).await;
-            }
-            let end = ShardEnd {
-                start_index: log.start,
-                end_index: log.end(),
-                ..ShardEnd::default()
-            };
+            let end = log.upload(backed_up.max(chunked), &mut writer).await;
             report.push((uid, Ok(end)));
         }
         let failed = writer.finish().await;
@@ -474,7 +487,9 @@ async fn a_log_that_has_lost_entries_stays_behind_until_it_is_closed() {
                     .last_checksum
                     .is_none_or(|it| Some(it) == end.last_checksum);
                 match known.continuity(&end, has_entry) {
-                    Continuity::Broken => (known.uid, Err("lost entries".to_owned())),
+                    Continuity::Broken | Continuity::Waits => {
+                        (known.uid, Err("lost entries".to_owned()))
+                    }
                     _ => (known.uid, Ok(end.clone())),
                 }
             };

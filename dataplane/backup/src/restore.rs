@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use anabranch_bucket::{Bucket, Listed, build_chunk, decode_object};
-use anabranch_domain::backup::Point;
+use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::ShardEnd;
 use anabranch_domain::{ShardUid, Timestamp};
@@ -16,11 +16,9 @@ use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
 
 pub use crate::holds::{held_point, hold};
-use crate::objects::{self, CatalogObject, round_of};
+use crate::objects::{self, CatalogObject};
 use crate::survey::{Depth, list_chunks};
-use crate::{
-    BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, RecoveryKey, Secrets, Survey, rewinds,
-};
+use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, RecoveryKey, Secrets, Survey};
 
 /// A new chunk takes no more entries at this size.
 const CHUNK_BYTES: usize = 8 << 20;
@@ -49,6 +47,23 @@ pub struct Found {
 }
 
 impl Found {
+    /// Empties the internal shards whose chunks are of another history. Returns whether there are any.
+    pub fn leave_out_foreign_state(&mut self, survey: &Survey) -> bool {
+        let internal = self
+            .snapshot
+            .streams
+            .values()
+            .filter(|it| it.name.is_internal());
+        let mut has_any = false;
+        for shard in internal.flat_map(|it| it.shards.values()) {
+            if survey.foreign.iter().any(|it| it.shard == shard.uid) {
+                self.point.shards.insert(shard.uid, ShardEnd::default());
+                has_any = true;
+            }
+        }
+        has_any
+    }
+
     /// What a restore of the point does not bring back, besides Secrets.
     pub fn missing(&self, time_text: fn(Timestamp) -> String) -> Vec<String> {
         let mut behind = Vec::new();
@@ -107,10 +122,6 @@ pub async fn find(
     let to = to.unwrap_or(Timestamp::MAX);
     let name = points.iter().copied().rfind(|point| point.time <= to);
     let point = objects::read_point(bucket, name.ok_or(BackupError::NoPointSoEarly)?).await?;
-    let newest = points.into_iter().rfind(|it| it.claim == point.name.claim);
-    if let Some(newest) = newest.filter(|it| *it != point.name) {
-        rewinds::check(bucket, &point, newest).await?;
-    }
     open(bucket, point, recovery_key).await
 }
 
@@ -139,29 +150,29 @@ pub async fn open(
 }
 
 /// Uploads the entries of `point` that only tails have as chunks. Returns why tails were unusable: their entries are missing then.
+/// Fails if a chunk is of another history, because readers would get its records.
 pub async fn tails_to_chunks(
     bucket: &Bucket,
     point: &Point,
     survey: &Survey,
     progress: Progress<'_>,
 ) -> Result<Vec<String>, BackupError> {
+    survey.check_history()?;
     let (mut covered, mut damage) = (survey.chunked.clone(), Vec::new());
     let mut chunks = NewChunks::default();
     let mut downloads = Vec::new();
     for batch in batches(&survey.tails) {
         downloads.push(async move {
             let entries = join_all(batch.iter().map(|tail| download(bucket, &tail.name))).await;
-            let rounds = batch
-                .iter()
-                .map(|tail| (tail.bytes, round_of(&tail.name).map_or(0, |it| it.1)));
-            stream::iter(rounds.zip(entries).collect::<Vec<_>>())
+            stream::iter(batch.iter().zip(entries))
         });
     }
     let mut downloads = stream::iter(downloads)
         .buffered(CONCURRENT_TRANSFERS)
         .flatten();
-    while let Some(((bytes, round), entries)) = downloads.next().await {
-        progress(bytes);
+    while let Some((tail, entries)) = downloads.next().await {
+        progress(tail.bytes);
+        let unused = survey.unused.get(&tail.name);
         let entries = match entries {
             Err(error) if error.is_loss() => {
                 damage.push(error.to_string());
@@ -175,16 +186,10 @@ pub async fn tails_to_chunks(
             else {
                 continue;
             };
-            if rewinds::is_abandoned(end, round) {
-                continue;
-            }
-            if let Some(chunk) = survey.last_chunks.get(&shard)
-                && index < end.end_index
-            {
-                rewinds::check_junction(bucket, chunk, &entry).await?;
-            }
-            let is_wanted = (end.start_index..end.end_index).contains(&index);
-            if is_wanted && covered.first_gap(index..index + 1).is_some() {
+            let lacks = |it: &Coverage| it.first_gap(index..index + 1).is_some();
+            let is_wanted = (end.start_index..end.end_index).contains(&index)
+                && unused.and_then(|it| it.get(&shard)).is_none_or(lacks);
+            if is_wanted && lacks(covered) {
                 covered.add(index..index + 1);
                 chunks.push(entry);
             }

@@ -1,88 +1,205 @@
 //! Keeps a restore from mixing two histories of a log that has lost entries and used their indexes again.
+//!
+//! A point has the checksum of a shard's last entry, and each block of a tail that of the entry before it. So a [`Chain`] leads from
+//! the point back through its tails to the last chunk. Leaders keep all listed chunks of a shard in one history, so that one speaks
+//! for the others.
 
-use anabranch_bucket::Bucket;
-use anabranch_domain::ShardUid;
-use anabranch_domain::backup::{Point, PointName};
+use std::ops::Range;
+
+use anabranch_bucket::{Block, Bucket, BucketError, Listed};
+use anabranch_domain::backup::Coverage;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
-use anabranch_store::entry::Entry;
 
-use crate::{BackupError, CONCURRENT_REQUESTS, objects};
-
-fn two_histories(shard: ShardUid) -> BackupError {
-    BackupError::Incomplete(format!(
-        "the restore point has entries of shards/{shard} that its log has lost since, as in a forced recovery, and other entries \
-         have replaced them: choose an earlier point, or one from after the recovery"
-    ))
+/// A block of the tail with a position in the survey's list.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Piece {
+    pub tail: usize,
+    pub round: u64,
+    pub block: Block,
 }
 
-/// Whether the tails of `round` may have lost entries of the shard with `span`.
-pub(crate) fn is_abandoned(span: &ShardEnd, round: u64) -> bool {
-    span.rewind.is_some_and(|it| round < it.round)
+/// Follows one shard of a point from its end to its start.
+#[derive(Debug)]
+pub(crate) struct Chain<'a> {
+    span: &'a ShardEnd,
+    pub chunked: Coverage,
+    /// The chunks that have the point's last entry, or else those that end last before it.
+    pub last_chunks: Vec<ChunkName>,
+    /// The entries from this index on are found.
+    found_from: u64,
+    /// That of the entry before them. It is unknown before a chunk, which matters only if the chunk before it is missing.
+    checksum: Option<u32>,
+    /// The block that continues the last chunks.
+    junction: Option<Piece>,
+    /// Offered, but not in the chain.
+    spare: Vec<Piece>,
 }
 
-/// Fails if `entry` of a tail ends or follows `chunk`, and is of another log. A log that has lost entries can upload a chunk before
-/// a round notices that.
-pub(crate) async fn check_junction(
-    bucket: &Bucket,
-    chunk: &ChunkName,
-    entry: &Entry,
-) -> Result<(), BackupError> {
-    let (index, header) = (entry.key().index, entry.envelope());
-    let fits = if index + 1 == chunk.end_index {
-        // Releases differ in the time of entry 0.
-        index == 0 || header.checksum(chunk.shard) == chunk.last_checksum
-    } else if index != chunk.end_index {
-        true
-    } else if header.first_ordinal != chunk.next_ordinal {
-        false
-    } else if header.time < chunk.last_time {
-        // A corrected clock looks the same, but its terms never go back.
-        let entries = bucket.get_chunk(chunk).await?;
-        entries
-            .last()
-            .is_none_or(|it| it.envelope().position.term <= header.position.term)
-    } else {
-        true
-    };
-    if fits {
-        return Ok(());
-    }
-    Err(BackupError::Incomplete(format!(
-        "the object {chunk} is of another history than the restore point, as after a forced recovery or a rollback of volumes. \
-         Stop that installation, create the empty object {}, and restore again",
-        chunk.lost_marker()
-    )))
-}
-
-/// Fails if `point` ends in entries that a later rewind has replaced. `newest` is the last point of its owner.
-pub(crate) async fn check(
-    bucket: &Bucket,
-    point: &Point,
-    newest: PointName,
-) -> Result<(), BackupError> {
-    let newest = match objects::read_point(bucket, newest).await {
-        Err(error) if error.is_loss() => return Ok(()),
-        read => read?,
-    };
-    for (shard, span) in &point.shards {
-        let rewind = newest.shards.get(shard).and_then(|it| it.rewind);
-        let Some(rewind) = rewind.filter(|it| point.name.round < it.round) else {
-            continue;
+impl<'a> Chain<'a> {
+    pub(crate) fn new(span: &'a ShardEnd, chunked: Coverage, last_chunks: Vec<ChunkName>) -> Self {
+        let mut chain = Self {
+            span,
+            chunked,
+            last_chunks,
+            found_from: span.end_index,
+            checksum: span.last_checksum,
+            junction: None,
+            spare: Vec::new(),
         };
-        if span.end_index <= rewind.start_index.max(span.start_index) {
-            continue;
-        }
-        let last = span.end_index - 1;
-        let chunks = bucket.chunks(*shard, last, CONCURRENT_REQUESTS).await?;
-        let chunk = chunks.iter().find(|it| it.contains(last));
-        let entries = bucket
-            .get_chunk(chunk.ok_or_else(|| two_histories(*shard))?)
-            .await?;
-        let entry = entries.iter().find(|it| it.key().index == last);
-        let checksum = entry.map(|it| it.envelope().checksum(*shard));
-        if span.last_checksum.is_some() && span.last_checksum != checksum {
-            return Err(two_histories(*shard));
+        chain.pass_chunks();
+        chain
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.found_from <= self.span.start_index
+    }
+
+    fn pass_chunks(&mut self) {
+        if let Some(start) = self.chunked.start_of_run_to(self.found_from) {
+            (self.found_from, self.checksum) = (start, None);
         }
     }
-    Ok(())
+
+    /// Whether the tails of `round` may have entries that the point's log had lost.
+    fn is_abandoned(&self, round: u64) -> bool {
+        self.span.rewind.is_some_and(|it| round < it.round)
+    }
+
+    fn fits(&self, Piece { round, block, .. }: &Piece) -> bool {
+        let indexes = block.first_index + 1..=block.end_index;
+        let fits = match self.checksum {
+            Some(checksum) => (block.end_index, block.last_checksum) == (self.found_from, checksum),
+            None => indexes.contains(&self.found_from) && !self.is_abandoned(*round),
+        };
+        fits && !self.is_complete()
+    }
+
+    /// Takes a block. Later rounds must come first. Returns the tails that have joined the chain.
+    pub(crate) fn offer(&mut self, piece: Piece) -> Vec<usize> {
+        let Block {
+            first_index,
+            end_index,
+            ..
+        } = piece.block;
+        let part = first_index.max(self.span.start_index)..end_index.min(self.span.end_index);
+        let mut joined = Vec::new();
+        if self.chunked.first_gap(part).is_none() {
+            return joined;
+        }
+        let mut next = self.fits(&piece).then_some(self.spare.len());
+        self.spare.push(piece);
+        // The tails of one round have no order.
+        while let Some(at) = next {
+            let mut piece = self.spare.remove(at);
+            joined.push(piece.tail);
+            let (block, above) = (piece.block, self.found_from);
+            let is_junction = |it: &ChunkName| (block.first_index..above).contains(&it.end_index);
+            if self.last_chunks.first().is_some_and(is_junction) {
+                self.junction = Some(piece);
+            }
+            if block.end_index > above {
+                piece.block.first_index = above;
+                self.spare.push(piece);
+            }
+            (self.found_from, self.checksum) = (block.first_index, block.previous_checksum);
+            self.pass_chunks();
+            next = self.spare.iter().position(|it| self.fits(it));
+        }
+        joined
+    }
+
+    /// The spare blocks, each with whether a restore uses it. Nothing is proven before a gap, but a restore that accepts the gap
+    /// wants those entries too.
+    pub(crate) fn spare(&self) -> impl Iterator<Item = (&Piece, bool)> {
+        self.spare.iter().map(|it| {
+            let is_before_gap = !self.is_complete() && it.block.end_index < self.found_from;
+            (it, is_before_gap && !self.is_abandoned(it.round))
+        })
+    }
+
+    /// The first entries that are missing.
+    pub(crate) fn gap(&self) -> Option<Range<u64>> {
+        let (mut coverage, wanted) = (self.chunked.clone(), self.span.start_index..self.found_from);
+        for (Piece { block, .. }, _) in self.spare().filter(|it| it.1) {
+            coverage.add(block.first_index..block.end_index);
+        }
+        coverage.first_gap(wanted)
+    }
+
+    /// One of the last chunks that is of another history. Fails if none can be compared.
+    pub(crate) async fn foreign_chunk(
+        &self,
+        bucket: &Bucket,
+        tails: &[Listed],
+    ) -> Result<Option<ChunkName>, BucketError> {
+        let (mut damage, mut is_compared) = (None, false);
+        for chunk in &self.last_chunks {
+            match self.is_foreign(bucket, chunk, tails).await {
+                Ok(true) => return Ok(Some(*chunk)),
+                Ok(false) => is_compared = true,
+                Err(error) if error.is_damage() => damage = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        damage.filter(|_| !is_compared).map_or(Ok(None), Err)
+    }
+
+    /// Downloads one block, unless the chunk ends where a checksum is known.
+    async fn is_foreign(
+        &self,
+        bucket: &Bucket,
+        chunk: &ChunkName,
+        tails: &[Listed],
+    ) -> Result<bool, BucketError> {
+        let end = self.span.end_index;
+        let (wanted, found) = match (self.span.last_checksum, self.junction) {
+            (None, None) => return Ok(false),
+            (wanted, _) if chunk.end_index == end => (wanted, chunk.last_checksum),
+            (wanted, _) if chunk.end_index > end => {
+                let blocks = bucket.chunk_footer(chunk).await?.blocks;
+                let block = blocks.iter().find(|it| it.end_index >= end);
+                let name = chunk.to_string();
+                let block = block.ok_or_else(|| lacks_entry(&name))?;
+                let found = checksum_before(bucket, &name, block, end).await?;
+                (wanted, found)
+            }
+            // The gap fails the restore.
+            (_, None) => return Ok(false),
+            (_, Some(Piece { block, .. })) if block.first_index == chunk.end_index => {
+                (block.previous_checksum, chunk.last_checksum)
+            }
+            (_, Some(Piece { tail, block, .. })) => {
+                let wanted = checksum_before(bucket, &tails[tail].name, &block, chunk.end_index);
+                (Some(wanted.await?), chunk.last_checksum)
+            }
+        };
+        Ok(wanted.is_some_and(|it| it != found))
+    }
 }
+
+/// `block` of the object `name` must have the entry before `index`.
+async fn checksum_before(
+    bucket: &Bucket,
+    name: &str,
+    block: &Block,
+    index: u64,
+) -> Result<u32, BucketError> {
+    if block.end_index == index {
+        return Ok(block.last_checksum);
+    }
+    let entries = bucket.get_block(name, block).await?;
+    let entry = entries
+        .envelopes()
+        .find(|it| it.position.index + 1 == index);
+    Ok(entry
+        .ok_or_else(|| lacks_entry(name))?
+        .checksum(block.shard))
+}
+
+fn lacks_entry(name: &str) -> BucketError {
+    BucketError::damaged(name, "it lacks an entry")
+}
+
+#[cfg(test)]
+#[path = "rewinds_test.rs"]
+mod tests;

@@ -17,7 +17,8 @@ pub struct TailWriter<'a> {
     bucket: &'a Bucket,
     request: &'a TailRequest,
     pod: &'a str,
-    entries: Vec<Entry>,
+    /// Each with the checksum of the entry before it.
+    entries: Vec<(Entry, Option<u32>)>,
     bytes: usize,
     failed: BTreeMap<ShardUid, String>,
 }
@@ -34,13 +35,14 @@ impl<'a> TailWriter<'a> {
         }
     }
 
-    pub async fn push(&mut self, entry: Entry) {
+    /// `previous_checksum` is that of the entry before `entry` in its log. Without it, a restore cannot tell their histories apart.
+    pub async fn push(&mut self, entry: Entry, previous_checksum: Option<u32>) {
         let bytes = anabranch_store::entry::HEADER_LEN + entry.payload().len();
         if self.bytes + bytes > TAIL_BYTES {
             self.flush().await;
         }
         self.bytes += bytes;
-        self.entries.push(entry);
+        self.entries.push((entry, previous_checksum));
     }
 
     /// Returns the shards with entries that were not uploaded, each with the reason.
@@ -52,15 +54,15 @@ impl<'a> TailWriter<'a> {
     async fn flush(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         self.bytes = 0;
-        let mut shards: Vec<_> = entries.iter().map(|entry| entry.key().shard).collect();
+        let mut shards: Vec<_> = entries.iter().map(|it| it.0.key().shard).collect();
         shards.dedup();
         // After a failure, more attempts would only delay the round.
         let mut failure = self.failed.values().next().cloned();
         if failure.is_none() && !entries.is_empty() {
             let building = self.bucket.compute(move || {
                 let mut builder = ObjectBuilder::default();
-                for entry in &entries {
-                    builder.push(entry);
+                for (entry, previous_checksum) in &entries {
+                    builder.push(entry, *previous_checksum);
                 }
                 builder.finish()
             });

@@ -20,6 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const RATE_MIN: u64 = 250;
 /// The most that S3 returns at once.
 const PAGE_MAX: usize = 1_000;
+/// The most chunks that take one request, because their listing needs one name more.
+pub const CHUNKS_PAGE: usize = PAGE_MAX - 1;
 /// Enough for the footer of a chunk.
 const FOOTER_GUESS: u64 = 4_096;
 

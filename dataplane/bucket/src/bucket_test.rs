@@ -59,7 +59,7 @@ fn a_golden_tail_with_compressed_blocks_stays_readable() {
     let entries = [(7, 3), (7, 4), (8, 0), (7, 9)].map(|it| entry(it.0, it.1, vec![b'a'; 900]));
     let mut builder = ObjectBuilder::default();
     for entry in &entries {
-        builder.push(entry);
+        builder.push(entry, Some(5));
     }
     let stored = golden("tail", &builder.finish());
     assert!(stored.len() < 900);
@@ -70,6 +70,12 @@ fn a_golden_tail_with_compressed_blocks_stays_readable() {
         .map(|it| it.first_index..it.end_index)
         .collect();
     assert_eq!(indexes, [3..5, 0..1, 9..10]);
+    let last = entries[1].envelope().checksum(blocks[0].shard);
+    assert_eq!(blocks[0].previous_checksum, Some(5));
+    assert_eq!(
+        [blocks[0].last_checksum, blocks[1].last_checksum],
+        [last, 0]
+    );
 }
 
 #[test]

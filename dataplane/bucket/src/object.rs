@@ -4,6 +4,7 @@
 //! object  = block … ‖ row … ‖ rows u32 ‖ checksum of all rows and their number u32 ‖ version u8 ‖ "ANB"
 //! block   = consecutive log entries of one shard, as on disk; or one zstd frame of them
 //! row     = shard 16 ‖ first index u64 ‖ end index u64 ‖ first ordinal u64 ‖ next ordinal u64 ‖ last time u64
+//!           ‖ checksum of the entry before the block u32, or 0 ‖ checksum of its last entry u32
 //!           ‖ offset u64 ‖ stored length u32 ‖ length u32 ‖ checksum of the stored bytes u32
 //! ```
 //!
@@ -28,7 +29,7 @@ const SAMPLE_BYTES: usize = 32 << 10;
 const ZSTD_LEVEL: i32 = 1;
 const VERSION: u8 = 1;
 const MAGIC: &[u8] = b"ANB";
-const ROW_LEN: usize = 76;
+const ROW_LEN: usize = 84;
 const TRAILER_LEN: usize = 12;
 
 /// A row of the footer.
@@ -40,6 +41,9 @@ pub struct Block {
     pub first_ordinal: u64,
     pub next_ordinal: u64,
     pub last_time: Timestamp,
+    /// The checksum of the entry before the block, if its writer has known it. It links the blocks of tails.
+    pub previous_checksum: Option<u32>,
+    pub last_checksum: u32,
     offset: u64,
     stored_len: u32,
     len: u32,
@@ -106,10 +110,12 @@ impl Block {
             self.first_ordinal,
             self.next_ordinal,
             self.last_time.as_millis(),
-            self.offset,
         ] {
             bytes.put_u64(number);
         }
+        bytes.put_u32(self.previous_checksum.unwrap_or(0));
+        bytes.put_u32(self.last_checksum);
+        bytes.put_u64(self.offset);
         for number in [self.stored_len, self.len, self.checksum] {
             bytes.put_u32(number);
         }
@@ -124,6 +130,8 @@ impl Block {
             first_ordinal: row.get_u64(),
             next_ordinal: row.get_u64(),
             last_time: Timestamp::from_millis(row.get_u64()),
+            previous_checksum: Some(row.get_u32()).filter(|it| *it != 0),
+            last_checksum: row.get_u32(),
             offset: row.get_u64(),
             stored_len: row.get_u32(),
             len: row.get_u32(),
@@ -235,7 +243,8 @@ pub struct ObjectBuilder {
 }
 
 impl ObjectBuilder {
-    pub fn push(&mut self, entry: &Entry) {
+    /// `previous_checksum` is that of the entry before `entry` in its log.
+    pub fn push(&mut self, entry: &Entry, previous_checksum: Option<u32>) {
         let (LogKey { shard, index }, envelope) = (entry.key(), entry.envelope());
         let len = HEADER_LEN + entry.payload().len();
         let continues = |it: &Block| {
@@ -251,6 +260,8 @@ impl ObjectBuilder {
             first_ordinal: envelope.first_ordinal,
             next_ordinal: 0,
             last_time: envelope.time,
+            previous_checksum,
+            last_checksum: 0,
             offset: self.bytes.len() as u64,
             stored_len: 0,
             len: 0,
@@ -259,6 +270,7 @@ impl ObjectBuilder {
         block.end_index += 1;
         block.next_ordinal = envelope.next_ordinal();
         block.last_time = envelope.time;
+        block.last_checksum = envelope.checksum(shard);
         block.len += u32::try_from(len).expect("an entry is far below 4 GiB");
         self.bytes.extend_from_slice(&entry.header());
         self.bytes.extend_from_slice(entry.payload());
@@ -331,7 +343,7 @@ pub fn build_chunk(entries: &[Entry], previous_time: Option<Timestamp>) -> (Chun
     builder.bytes.reserve(raw_bytes + 64 * ROW_LEN);
     for (entry, index) in entries.iter().zip(index..) {
         assert_eq!(entry.key(), LogKey::new(shard, index), "a chunk has no gap");
-        builder.push(entry);
+        builder.push(entry, None);
     }
     let (bytes, checksum) = builder.finish_with_checksum();
     let name = ChunkName {

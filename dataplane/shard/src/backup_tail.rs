@@ -18,6 +18,8 @@ const READ_BYTES: usize = 4 << 20;
 const SHARD_BYTES_MAX: usize = 128 << 20;
 const BROKEN: &str =
     "its log has lost entries that the backup has, so the backup stays at the earlier state";
+const WAITS: &str = "its log has lost entries that the backup has, so the backup keeps the earlier lease tables and \
+    positions of pipes until all other shards are current";
 
 /// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
 pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
@@ -36,7 +38,7 @@ pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequ
     let mut report = TailReport::new();
     for (known, confirmed) in confirmed {
         let end = match confirmed {
-            Ok((shard, from, end)) => add_entries(&shard, known, from, end, &mut writer).await,
+            Ok((shard, from, end)) => add_entries(&shard, from, end, &mut writer).await,
             Err(error) => Err(error),
         };
         report.push((known.uid, end));
@@ -50,7 +52,7 @@ fn text(error: &ReadError) -> String {
     with_causes(error)
 }
 
-/// The shard, the index below which the bucket has its entries, and its end.
+/// The shard, the index below which the bucket has its entries, and its end, but with the checksum of the entry before that index.
 async fn confirm(
     registry: &ShardRegistry,
     known: &BackedUp,
@@ -60,15 +62,8 @@ async fn confirm(
         .known(known.uid)
         .ok_or("the pod has no replica of it")?;
     let mut end = shard.committed_end().await.map_err(|it| text(&it))?;
-    let has_last_entry = match known.span.last_checksum {
-        Some(checksum) if !known.is_unchanged(&end) => {
-            let found = shard.has_entry(known.span.end_index, checksum).await;
-            // A damaged header must not keep all later records out of the backup.
-            let found = found.or_else(|it| if it.is_damage() { Ok(true) } else { Err(it) });
-            found.map_err(|it| text(&it))?
-        }
-        _ => true,
-    };
+    let has_last_entry = known.is_unchanged(&end)
+        || (shard.has_end_of(&known.span).await).map_err(|it| text(&it))?;
     let (mut backed_up, mut rewind) = (known.span.end_index, None);
     match known.continuity(&end, has_last_entry) {
         Continuity::Continues => {}
@@ -77,6 +72,7 @@ async fn confirm(
             let start_index = end.start_index;
             (backed_up, rewind) = (0, Some(Rewind { round, start_index }));
         }
+        Continuity::Waits => return Err(WAITS.to_owned()),
         Continuity::Broken => {
             shard.note_lost_entries();
             return Err(BROKEN.to_owned());
@@ -95,19 +91,28 @@ async fn confirm(
             from = chunked_end.max(end.start_index);
         }
     }
-    Ok((shard, from.min(end.end_index), ShardEnd { rewind, ..end }))
+    let from = from.min(end.end_index);
+    // After a restore, this would take a listing for each closed shard.
+    let is_restored = end.is_closed && from == end.end_index && known.span.end_index == 0;
+    end.last_checksum = if from == known.span.end_index && rewind.is_none() {
+        known.span.last_checksum
+    } else if is_restored && shard.journal().visible().is_some_and(|it| it.is_empty()) {
+        None
+    } else {
+        (shard.checksum_before(from).await).map_err(|it| text(&it))?
+    };
+    Ok((shard, from, ShardEnd { rewind, ..end }))
 }
 
 /// Entries after the last record wait for the next one, as they do for a chunk. So the end that is returned leaves them out.
 async fn add_entries(
     shard: &ShardHandle,
-    known: &BackedUp,
     from: u64,
     end: ShardEnd,
     writer: &mut TailWriter<'_>,
 ) -> Result<ShardEnd, String> {
     let (mut next, mut end_index, mut bytes) = (from, from, 0);
-    let mut without_records = Vec::new();
+    let (mut without_records, mut last_checksum) = (Vec::new(), end.last_checksum);
     while next < end.end_index {
         let reading = shard.entries(next..end.end_index, READ_BYTES);
         let entries = reading.await.map_err(|it| text(&it))?;
@@ -125,7 +130,8 @@ async fn add_entries(
             if has_records {
                 end_index = next;
                 for entry in without_records.drain(..) {
-                    writer.push(entry).await;
+                    let checksum = entry.envelope().checksum(shard.uid());
+                    writer.push(entry, last_checksum.replace(checksum)).await;
                 }
             }
         }
@@ -133,12 +139,6 @@ async fn add_entries(
             return Err("the upload of its chunks is behind".to_owned());
         }
     }
-    let last_checksum = if end_index == known.span.end_index && end.rewind.is_none() {
-        known.span.last_checksum
-    } else {
-        let read = shard.checksum_before(end_index).await;
-        read.map_err(|it| text(&it))?
-    };
     Ok(ShardEnd {
         end_index,
         last_checksum,

@@ -5,14 +5,15 @@
 
 mod keys;
 mod stored;
+mod superseded;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_domain::ShardUid;
 use anabranch_raft::Damage;
-use anabranch_shard_api::{AppendError, ServerProblem};
+use anabranch_shard_api::ServerProblem;
 use anabranch_store::entry::{EntryError, EntryFault, KeyFingerprint};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store, Unwritable};
@@ -22,7 +23,7 @@ use crate::ShardRegistry;
 
 /// Entries of one kind in a shard. The latest are kept, because they are trimmed last. The scrubber finds the others again.
 const ENTRIES_MAX: usize = 16;
-const SUPERSEDED: &str = "the backup of this installation was restored elsewhere";
+pub(crate) const SUPERSEDED: &str = "the backup of this installation was restored elsewhere";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -74,13 +75,6 @@ impl Faults {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn check_not_superseded(&self) -> Result<(), AppendError> {
-        if self.is_superseded.load(Ordering::Relaxed) {
-            return Err(AppendError::Failed(SUPERSEDED.to_owned()));
-        }
-        Ok(())
     }
 
     /// Notes that loading the log or starting its group has failed.
@@ -209,19 +203,12 @@ impl ShardRegistry {
         self.faults().lock().of_owner = problem;
     }
 
-    /// While a restore has replaced the installation, all puts fail.
-    pub fn set_superseded(&self, is_superseded: bool) {
-        self.faults()
-            .is_superseded
-            .store(is_superseded, Ordering::Relaxed);
-    }
-
     /// What keeps the store from writing, and single shards from working.
     pub(crate) fn problems(&self) -> Vec<ServerProblem> {
         let store = self.store().unwritable().map(|why| of_store(&why));
         let mut problems = Vec::from_iter(store);
         problems.extend(self.budget().problem());
-        problems.extend(self.faults().check_not_superseded().err().map(|_| {
+        problems.extend(self.faults().is_superseded().then(|| {
             let advice = "Send the clients to the installation that was restored from the bucket.";
             ServerProblem::error(format!("Puts fail: {SUPERSEDED}."), advice)
         }));

@@ -26,6 +26,7 @@ use crate::batcher::fits;
 use crate::error::Failure;
 use crate::event::{Action, Control, Event, QueuedAppend};
 use crate::expiry::Expiry;
+use crate::faults::SUPERSEDED;
 use crate::registry::{Shared, in_background};
 use crate::reply::Reply;
 use crate::tier::SlowRead;
@@ -70,8 +71,21 @@ impl ShardHandle {
     ///
     /// The append continues if the caller drops this future.
     pub async fn append(self: &Arc<Self>, append: Append) -> Result<Appended, AppendError> {
-        self.shared.faults.check_not_superseded()?;
+        self.check_accepts_puts()?;
         self.append_from(None, append).await
+    }
+
+    /// Fails if the bucket has shown that a new record would be in no backup, or get the ordinal of a lost one.
+    pub(crate) fn check_accepts_puts(&self) -> Result<(), AppendError> {
+        // A follower redirects the put, because only the leader's loss counts.
+        let reason = if self.shared.faults.is_superseded() {
+            SUPERSEDED
+        } else if self.has_lost_entries() && self.check_leading().is_ok() {
+            "the bucket has records of the shard that its volumes have lost"
+        } else {
+            return Ok(());
+        };
+        Err(AppendError::Failed(reason.to_owned()))
     }
 
     /// Appends records if the first one gets the ordinal `first_ordinal`. Otherwise fails with

@@ -107,7 +107,6 @@ impl ServedShards {
     ) -> Result<Appended, AppendError> {
         let bytes: usize = append.records.iter().map(Record::counted_len).sum();
         let (bytes, records) = (bytes as u64, append.records.len() as u64);
-        handle.check_no_loss()?;
         let outcome = handle.append(append).await;
         match &outcome {
             Ok(_) => {

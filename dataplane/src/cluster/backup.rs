@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::ShardOptions;
 
@@ -51,9 +51,9 @@ async fn follow_owner(
 ) {
     let (sender, mut claims) = watch::channel(None);
     let following = states.follow(|state: BucketState| {
-        let is_usable =
-            state.url == url && state.is_on_all_pods && !state.report.status.is_superseded;
+        let is_usable = state.url == url && state.is_on_all_pods;
         let claim = state.claim.filter(|_| is_usable);
+        let claim = claim.map(|it| (it, state.report.status.is_superseded));
         sender.send_if_modified(|known| std::mem::replace(known, claim) != claim);
     });
     let checking = async {
@@ -61,7 +61,9 @@ async fn follow_owner(
         loop {
             let claim = *claims.borrow_and_update();
             let standing = match claim {
-                Some(claim) => owners::standing(tier.bucket(), &claim).await,
+                // The operator has listed the owners.
+                Some((claim, true)) => Ok(Standing::Superseded(claim)),
+                Some((claim, false)) => owners::standing(tier.bucket(), &claim).await,
                 None => Ok(Standing::Unclaimed),
             };
             match &standing {
@@ -70,8 +72,11 @@ async fn follow_owner(
                 Ok(_) => tier.pause(Some("the prefix has another owner".to_owned())),
                 Err(failure) => debug!(%failure, "owners of the prefix not listed, retrying"),
             }
-            if let (Some(_), Ok(standing)) = (claim, &standing) {
-                shards.set_superseded(matches!(standing, Standing::Superseded(_)));
+            // Only a take-over ends it, not the loss of the claim.
+            if let Ok(standing @ (Standing::Owner | Standing::Superseded(_))) = standing
+                && let Err(failure) = shards.set_superseded(standing != Standing::Owner).await
+            {
+                warn!(%failure, "owner of the prefix not stored, retrying");
             }
             failures = if standing.is_err() {
                 failures.saturating_add(1)
@@ -125,6 +130,7 @@ impl BackupServer {
         (tasks, ends): (&TaskTracker, &CancellationToken),
     ) -> anyhow::Result<BackupServiceServer<Self>> {
         let url = bucket_url(options.storage.bucket.object_store.as_deref());
+        shards.served.registry.recall_superseded()?;
         if let Some(tier) = shards.served.registry.tier() {
             tier.pause(Some(NOT_CLAIMED.to_owned()));
             let states = BucketStates::new(super::client().await?, &options.cluster.namespace);

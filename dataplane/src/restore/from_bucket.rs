@@ -80,12 +80,18 @@ impl BucketRestore {
         };
         let path = self.key_file.as_deref().unwrap_or(Path::new(KEY_FILE));
         let keys = key_file.as_ref().map(|text| KeyFile::parse(text, path));
+        let (mut survey, mut missing) = (Survey::of(&self.bucket, &found.point).await?, Vec::new());
+        if self.allows_missing && found.leave_out_foreign_state(&survey) {
+            let text = "the lease tables and the positions of pipes, because their log was rewound after the point";
+            missing.push(text.to_owned());
+            survey = Survey::of(&self.bucket, &found.point).await?;
+        }
         let mut prepared = Prepared {
-            survey: Survey::of(&self.bucket, &found.point).await?,
+            survey,
             found,
             key_file,
             keys: keys.transpose()?.unwrap_or_else(KeyFile::none),
-            missing: Vec::new(),
+            missing,
         };
         if let Some(problem) = prepared.missing_keys() {
             let way_on = "add --recovery-key, or --encryption-keys with a copy of the key file";
@@ -94,6 +100,7 @@ impl BucketRestore {
         }
         if let Err(error) = prepared.survey.check(&prepared.found.snapshot) {
             ensure!(self.allows_missing, "{error}: {WAY_ON}");
+            ensure!(prepared.survey.foreign.is_empty(), error);
             prepared.missing.push(error.to_string());
         }
         Ok(prepared)

@@ -22,6 +22,14 @@ impl Coverage {
         self.ranges.insert(first, range);
     }
 
+    /// If the set has the index before `end`: from where on it has all indexes up to there.
+    pub fn start_of_run_to(&self, end: u64) -> Option<u64> {
+        let run = self
+            .ranges
+            .get(self.ranges.partition_point(|it| it.end < end))?;
+        (run.start < end).then_some(run.start)
+    }
+
     /// The first part of `wanted` that the set lacks.
     pub fn first_gap(&self, wanted: Range<u64>) -> Option<Range<u64>> {
         let mut next = self.ranges.partition_point(|it| it.end <= wanted.start);
@@ -62,6 +70,7 @@ mod tests {
             let expected = (start..end).find(|it| !has(it)).map(|first| first..(first..end).find(has).unwrap_or(end));
             let coverage: Coverage = ranges.iter().cloned().collect();
             prop_assert_eq!(coverage.first_gap(start..end), expected);
+            prop_assert_eq!(coverage.start_of_run_to(end), (0..end).rev().take_while(has).last());
         }
     }
 }

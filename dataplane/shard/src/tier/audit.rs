@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_bucket::BucketError;
+use anabranch_bucket::{BucketError, CHUNKS_PAGE};
 use anabranch_domain::tiering::covered_end;
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_raft::Journal;
@@ -18,8 +18,6 @@ use crate::ShardRegistry;
 pub(super) const BUCKET_KEY: &str = "object-store";
 /// In place of a location, until the first start after a restore.
 const RESTORED_FROM: &str = "of the restore";
-/// One request: the listing takes one name more.
-const PAGE: usize = 999;
 /// Each listing costs money. Readers find the start of a range themselves, and restore points take the leader's.
 const EXPIRY_INTERVAL: Duration = Duration::from_hours(6);
 const AUDIT_INTERVAL: Duration = Duration::from_hours(24);
@@ -48,9 +46,17 @@ pub enum BucketMismatch {
 pub(super) struct Audit {
     /// The trim horizon at the last scan for expired chunks.
     expired_before: Timestamp,
-    finished_at: Option<Timestamp>,
+    due_at: Option<Timestamp>,
     /// Where the running audit continues.
     next_index: Option<u64>,
+}
+
+/// Each shard has its time of day, so that restarts do not postpone its audit.
+fn next_audit(shard: ShardUid, now: Timestamp) -> Timestamp {
+    let day = AUDIT_INTERVAL.as_millis();
+    let passed = (shard.to_bits() % day + u128::from(now.as_millis())) % day;
+    let left = u64::try_from(day - passed).expect("at most a day");
+    now.plus(Duration::from_millis(left))
 }
 
 impl Tier {
@@ -64,9 +70,8 @@ impl Tier {
         let Some(range) = journal.cold_range() else {
             return Ok(());
         };
-        let finished_at = *audit.finished_at.get_or_insert(now);
-        let is_audit_due = is_leader && finished_at.plus(AUDIT_INTERVAL) <= now;
-        if is_audit_due {
+        let next = next_audit(journal.shard(), now);
+        if is_leader && *audit.due_at.get_or_insert(next) <= now {
             audit.next_index = match self
                 .check_listing(journal, audit.next_index.unwrap_or(0))
                 .await?
@@ -79,7 +84,7 @@ impl Tier {
                 }
             };
             if audit.next_index.is_none() {
-                audit.finished_at = Some(now);
+                audit.due_at = Some(next);
             }
         } else if is_leader && audit.expired_before.plus(EXPIRY_INTERVAL) <= range.expired_before {
             self.pass_expired(journal).await?;
@@ -119,7 +124,10 @@ impl Tier {
             boundary,
         };
         let from = index.max(range.start_index);
-        let chunks = self.bucket.chunks(journal.shard(), from, PAGE).await?;
+        let chunks = self
+            .bucket
+            .chunks(journal.shard(), from, CHUNKS_PAGE)
+            .await?;
         let end = covered_end(&chunks, from);
         self.note_listed(journal.shard(), from..end);
         let has_all_records = chunks

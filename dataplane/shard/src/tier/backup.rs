@@ -8,7 +8,7 @@ use anabranch_shard_api::ReadError;
 use anabranch_store::LogError;
 use anabranch_store::entry::Entry;
 
-use super::local;
+use super::{TierError, local};
 use crate::{ShardHandle, ShardRegistry};
 
 impl ShardHandle {
@@ -68,14 +68,21 @@ impl ShardHandle {
         }
     }
 
-    /// The checksum of the header before `end_index`, if the local log has it.
+    /// The checksum of the entry before `end_index`, if the local log has it or a chunk of the cold range ends there.
     pub(crate) async fn checksum_before(&self, end_index: u64) -> Result<Option<u32>, ReadError> {
-        // Releases differ in the time of entry 0, which has no records.
-        if end_index <= 1 {
+        let Some(last) = end_index.checked_sub(1) else {
             return Ok(None);
+        };
+        if let Some(header) = local::header(self.journal(), last).await? {
+            return Ok(Some(header.checksum(self.uid())));
         }
-        let header = local::header(self.journal(), end_index - 1).await?;
-        Ok(header.map(|it| it.checksum(self.uid())))
+        let is_cold = (self.journal().cold_range()).is_some_and(|it| it.start_index <= last);
+        let Some(tier) = self.shared().tier.get().filter(|_| is_cold) else {
+            return Ok(None);
+        };
+        let chunks = tier.bucket.chunks(self.uid(), last, 1).await;
+        let mut chunks = chunks.map_err(TierError::from)?.into_iter();
+        Ok(chunks.find_map(|it| (it.end_index == end_index).then_some(it.last_checksum)))
     }
 
     /// The first committed entries of `indexes` that the local log has, without a gap, until they have `bytes_max`.

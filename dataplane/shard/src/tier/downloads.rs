@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anabranch_backup::{BackupError, list_points, read_point};
+use anabranch_backup::{BackupError, list_points, newest_point, read_point};
 use anabranch_bucket::{Block, BlockEntries, Bucket, BucketError, Footer};
 use anabranch_domain::ShardUid;
-use anabranch_domain::tiering::ChunkName;
+use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_store::{Store, run_blocking};
 use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
@@ -22,13 +22,22 @@ pub(super) const PAGE: usize = 256;
 /// What any download counts at least. It bounds their number.
 const BYTES_MIN: usize = 32 << 10;
 /// Enough for 20,000 shards.
-const STARTS_BYTES: usize = 1 << 20;
+const SPANS_BYTES: usize = 1 << 20;
 /// The memory of an entry in a block, besides its bytes.
 const ENTRY_BYTES: usize = 128;
 /// After this time, nobody waits any more for a result that was never taken.
 const ABANDONED_AFTER: Duration = Duration::from_secs(15);
-/// Readers of a chunk that is really missing look for the newest restore point so often.
-const STARTS_AGE_MAX: Duration = Duration::from_mins(1);
+/// New leaders, and readers of a chunk that is really missing, look for the newest restore point so often.
+const SPANS_AGE_MAX: Duration = Duration::from_mins(1);
+const UNREADABLE_POINTS_MAX: usize = 8;
+
+/// The entries of a shard in a restore point.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Span {
+    start_index: u64,
+    pub end_index: u64,
+    pub last_checksum: Option<u32>,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
@@ -37,8 +46,8 @@ enum Key {
     Footer(ChunkName),
     /// By its first index.
     Block(ChunkName, u64),
-    /// The first index of each shard in the newest restore point, in one period.
-    Starts(u64),
+    /// The span of each shard in the newest restore point, in one period.
+    Spans(u64),
 }
 
 #[derive(Clone, Copy)]
@@ -46,7 +55,7 @@ enum Wanted {
     Page(ShardUid, u64),
     Footer(ChunkName),
     Block(ChunkName, Block),
-    Starts(u64),
+    Spans(u64),
 }
 
 #[derive(Clone)]
@@ -54,7 +63,7 @@ enum Value {
     Page(Arc<[ChunkName]>),
     Footer(Arc<Footer>),
     Block(Arc<BlockEntries>),
-    Starts(Arc<BTreeMap<ShardUid, u64>>),
+    Spans(Arc<BTreeMap<ShardUid, Span>>),
 }
 
 type Outcome = watch::Receiver<Option<Result<Value, BucketError>>>;
@@ -84,14 +93,14 @@ impl Wanted {
             Self::Page(shard, from) => Key::Page(shard, from),
             Self::Footer(chunk) => Key::Footer(chunk),
             Self::Block(chunk, block) => Key::Block(chunk, block.first_index),
-            Self::Starts(period) => Key::Starts(period),
+            Self::Spans(period) => Key::Spans(period),
         }
     }
 
     fn bytes(self) -> usize {
         let block = match self {
             Self::Block(_, block) => block,
-            Self::Starts(_) => return STARTS_BYTES,
+            Self::Spans(_) => return SPANS_BYTES,
             Self::Page(..) | Self::Footer(_) => return BYTES_MIN,
         };
         let (raw, stored) = (u64::from(block.raw_bytes()), block.range());
@@ -186,9 +195,17 @@ impl Downloads {
 
     /// The index before which the entries of `shard` have expired, according to the newest restore point.
     pub(super) async fn expired_end(self: &Arc<Self>, shard: ShardUid) -> Result<u64, BucketError> {
-        let period = self.created.elapsed().as_secs() / STARTS_AGE_MAX.as_secs();
-        match self.get(Wanted::Starts(period)).await? {
-            Value::Starts(starts) => Ok(starts.get(&shard).copied().unwrap_or(0)),
+        Ok(self.newest_span(shard).await?.start_index)
+    }
+
+    /// Empty if the newest restore point lacks `shard`.
+    pub(super) async fn newest_span(
+        self: &Arc<Self>,
+        shard: ShardUid,
+    ) -> Result<Span, BucketError> {
+        let period = self.created.elapsed().as_secs() / SPANS_AGE_MAX.as_secs();
+        match self.get(Wanted::Spans(period)).await? {
+            Value::Spans(spans) => Ok(spans.get(&shard).copied().unwrap_or_default()),
             _ => unreachable!("the key decides the kind of the value"),
         }
     }
@@ -351,22 +368,48 @@ impl Downloads {
                 let decoded = decoded.map_err(|error| BucketError::Unreachable(error.to_string()));
                 Value::Block(decoded??.into())
             }
-            Wanted::Starts(_) => match starts_in_newest_point(bucket).await {
-                Ok(starts) => Value::Starts(starts.into()),
-                Err(BackupError::Bucket(error)) if !error.is_damage() => return Err(error),
-                // An unusable point proves no expiry.
-                Err(_) => Value::Starts(Arc::default()),
-            },
+            Wanted::Spans(_) => Value::Spans(newest_spans(bucket).await?.into()),
         })
     }
 }
 
-async fn starts_in_newest_point(bucket: &Bucket) -> Result<BTreeMap<ShardUid, u64>, BackupError> {
-    let Some(name) = list_points(bucket).await?.pop() else {
-        return Ok(BTreeMap::new());
+/// Those of the newest point that can be read.
+async fn newest_spans(bucket: &Bucket) -> Result<BTreeMap<ShardUid, Span>, BucketError> {
+    let reading = async {
+        let Some(newest) = newest_point(bucket).await? else {
+            return Ok(None);
+        };
+        let mut read = read_point(bucket, newest).await;
+        if read.as_ref().is_err_and(BackupError::is_loss) {
+            let earlier = list_points(bucket).await?.into_iter().rev();
+            for name in earlier
+                .filter(|it| *it < newest)
+                .take(UNREADABLE_POINTS_MAX)
+            {
+                read = read_point(bucket, name).await;
+                if !read.as_ref().is_err_and(BackupError::is_loss) {
+                    break;
+                }
+            }
+        }
+        read.map(Some)
     };
-    let shards = read_point(bucket, name).await?.shards.into_iter();
-    Ok(shards
-        .map(|(shard, end)| (shard, end.start_index))
+    let point = match reading.await {
+        Err(BackupError::Bucket(error)) if !error.is_damage() => return Err(error),
+        // An unusable point proves neither an expiry nor a loss.
+        read => read.ok().flatten(),
+    };
+    let span = |(shard, end): (&ShardUid, &ShardEnd)| {
+        let span = Span {
+            start_index: end.start_index,
+            end_index: end.end_index,
+            last_checksum: end.last_checksum,
+        };
+        (*shard, span)
+    };
+    Ok(point
+        .iter()
+        .flat_map(|it| it.shards.iter())
+        .map(span)
         .collect())
 }

@@ -87,12 +87,31 @@ pub(super) async fn estimate_bytes(
     journal.read_blocking(estimate).await
 }
 
+/// Whether the entry before `end_index` has `checksum`, so that the log has all entries up to there. True if it is trimmed.
+pub(super) async fn has_entry(
+    group: &Group,
+    end_index: u64,
+    checksum: Option<u32>,
+) -> Result<bool, LogError> {
+    let visible = group.journal().visible().ok_or(LogError::Reloading)?;
+    let Some(checksum) =
+        checksum.filter(|_| (visible.start + 1..=visible.end).contains(&end_index))
+    else {
+        return Ok(end_index <= visible.end);
+    };
+    match intact_header(group, end_index - 1).await {
+        Ok(last) => Ok(last.checksum(group.journal().shard()) == checksum),
+        // A damaged header must not keep all later records out of the bucket.
+        Err(error) if error.is_damage() => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
 /// Fails unless the log has the last entry of `chunk`, and so all its entries (Raft's log matching property). That entry must
 /// be visible.
 pub(super) async fn check_same_log(group: &Group, chunk: &ChunkName) -> Result<(), TierError> {
     let last = intact_header(group, chunk.end_index - 1).await?;
-    // Releases differ in the time of entry 0, which has no records.
-    if last.checksum(chunk.shard) == chunk.last_checksum || chunk.end_index == 1 {
+    if last.checksum(chunk.shard) == chunk.last_checksum {
         return Ok(());
     }
     Err(TierError::Diverged(chunk.to_string()))

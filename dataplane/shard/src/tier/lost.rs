@@ -1,14 +1,15 @@
 //! A log that has lost entries which the bucket has: after a forced recovery, or on volumes that were rolled back (ADR 29).
 //!
-//! An open shard stops, because its new records would get the ordinals of lost ones, and a restore from the bucket would lose less.
-//! A closed or internal shard sets the chunks of the lost entries aside, and uploads its own.
+//! Such a log uploads nothing, so a restore still gets what it has lost. An open shard also refuses puts, because new records would
+//! get the ordinals of lost ones. A closed or internal shard sets the chunks of the lost entries aside, and uploads its own: by
+//! itself if the newest restore point does not need them, and otherwise when a round of the backup asks for it.
 
 use std::sync::atomic::Ordering;
 
-use anabranch_domain::tiering::{Space, TierPolicy};
+use anabranch_domain::tiering::{ShardEnd, Space, TierPolicy};
 use anabranch_domain::{ShardPhase, ShardUid};
 use anabranch_raft::Group;
-use anabranch_shard_api::{AppendError, ReadError};
+use anabranch_shard_api::ReadError;
 use anabranch_store::LogError;
 use bytes::Bytes;
 use tracing::{error, warn};
@@ -20,9 +21,10 @@ use crate::ShardHandle;
 /// What has shown that an open shard has lost entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Evidence {
-    /// It ends with a listing that fits the log.
-    Chunk,
-    RestorePoint,
+    /// A listing or the newest restore point. It ends when both fit the log.
+    Bucket,
+    /// A round of the backup.
+    Round,
 }
 
 pub(super) fn is_closed(group: &Group) -> bool {
@@ -44,10 +46,28 @@ impl Tier {
     pub(super) fn note_fitting_listing(&self, shard: ShardUid) {
         if self.had_loss.load(Ordering::Relaxed) {
             let losses = &mut self.lock().losses;
-            if losses.get(&shard) == Some(&Evidence::Chunk) {
+            if losses.get(&shard) == Some(&Evidence::Bucket) {
                 losses.remove(&shard);
             }
         }
+    }
+
+    /// Fails if the leader's log lacks entries of the newest restore point, which may be in no chunk yet.
+    pub(super) async fn check_continues_backup(&self, group: &Group) -> Result<(), TierError> {
+        let shard = group.journal().shard();
+        if self.lock().rewound.get(&shard) == Some(&group.replicated_term()) {
+            return Ok(());
+        }
+        let span = self.downloads.newest_span(shard).await?;
+        let has_end = || local::has_entry(group, span.end_index, span.last_checksum);
+        if !has_end().await? {
+            // A new leader may not have applied it yet.
+            group.read_index().confirm().await?;
+            if !has_end().await? {
+                return Err(TierError::Diverged("the newest restore point".to_owned()));
+            }
+        }
+        Ok(())
     }
 
     /// Marks the chunks of the local log that have other entries. Only the leader can tell that a chunk is ahead of the log.
@@ -83,20 +103,9 @@ impl Tier {
 }
 
 impl ShardHandle {
-    /// Whether the entry before `end_index` has `checksum`, so that the log has all entries up to there. True if it is trimmed.
-    /// Call it on a confirmed leader.
-    pub async fn has_entry(&self, end_index: u64, checksum: u32) -> Result<bool, ReadError> {
-        self.load().await?;
-        let visible = self.journal().visible().ok_or(LogError::Reloading)?;
-        // Releases differ in the time of entry 0, which has no records.
-        if end_index <= visible.start.max(1) {
-            return Ok(true);
-        }
-        if end_index > visible.end {
-            return Ok(false);
-        }
-        let last = local::intact_header(self.group(), end_index - 1).await?;
-        Ok(last.checksum(self.uid()) == checksum)
+    /// Whether the log has all entries of `span`, as far as it can tell. Call it on a confirmed leader.
+    pub(crate) async fn has_end_of(&self, span: &ShardEnd) -> Result<bool, ReadError> {
+        Ok(local::has_entry(self.group(), span.end_index, span.last_checksum).await?)
     }
 
     /// A restore point has entries that this log lacks. The shard refuses puts and uploads nothing, until it is closed.
@@ -104,7 +113,7 @@ impl ShardHandle {
         if let Some(tier) = self.shared().tier.get()
             && !is_closed(self.group())
         {
-            tier.note_loss(self.uid(), Evidence::RestorePoint);
+            tier.note_loss(self.uid(), Evidence::Round);
         }
     }
 
@@ -117,15 +126,6 @@ impl ShardHandle {
         })
     }
 
-    /// Fails if a new record would get the ordinal of a lost one. A follower redirects the put as usual.
-    pub(crate) fn check_no_loss(&self) -> Result<(), AppendError> {
-        if self.has_lost_entries() && self.check_leading().is_ok() {
-            let text = "the bucket has records of the shard that its volumes have lost";
-            return Err(AppendError::Failed(text.to_owned()));
-        }
-        Ok(())
-    }
-
     /// For the leader of a closed or internal shard: sets aside the chunks with lost entries, and uploads all local records that
     /// no chunk has. Returns the index before which the entries are in chunks.
     pub async fn rechunk(&self) -> Result<u64, ReadError> {
@@ -133,6 +133,8 @@ impl ShardHandle {
         let tier = self.shared().tier.get();
         let tier = tier.ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
         tier.set_aside(self.group()).await?;
+        let term = self.group().replicated_term();
+        tier.lock().rewound.insert(self.uid(), term);
         let at_once = TierPolicy {
             local_retention: tier.settings.local_retention,
             space: Space::Enough,

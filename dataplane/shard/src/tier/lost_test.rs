@@ -5,6 +5,7 @@ use anabranch_domain::ShardId;
 use anabranch_shard_api::ReadFrom;
 
 use super::TierTarget;
+use super::local::has_entry;
 use super::tier_test::{Records, Server, TARGET, chunks_in, numbered};
 use super::upload::has_local_records;
 use crate::handle_test::{SHARD, World, records};
@@ -59,7 +60,7 @@ async fn an_open_shard_stops_and_its_close_sets_the_lost_chunks_aside() {
         let (server, expected) = rolled_back(new).await;
         let objects = server.backend.objects();
         server.settle().await;
-        assert!(server.shard().check_no_loss().is_err());
+        assert!(server.shard().check_accepts_puts().is_err());
         assert!(
             server.problems().contains("Puts fail"),
             "{}",
@@ -74,7 +75,7 @@ async fn an_open_shard_stops_and_its_close_sets_the_lost_chunks_aside() {
             .expect("closed");
         server
             .shard()
-            .check_no_loss()
+            .check_accepts_puts()
             .expect("puts go to the children");
         server.world.pass_ms(300_000);
         server.settle().await;
@@ -111,7 +112,10 @@ async fn an_internal_shard_continues_with_its_own_chunks() {
                 })
                 .await;
         }
-        server.shard().check_no_loss().expect("it has not stopped");
+        server
+            .shard()
+            .check_accepts_puts()
+            .expect("it has not stopped");
         assert_eq!(records_in_bucket(&server).await, expected);
     }
 }
@@ -139,15 +143,13 @@ async fn a_log_behind_a_restore_point_uploads_nothing_until_it_is_closed() {
     let entries = shard.entries(5..6, 1).await.expect("read");
     let checksum = entries[0].envelope().checksum(SHARD);
     for (end_index, is_there) in [(6, true), (7, false), (99, false)] {
-        assert_eq!(
-            shard.has_entry(end_index, checksum).await.ok(),
-            Some(is_there)
-        );
+        let found = has_entry(shard.group(), end_index, Some(checksum)).await;
+        assert_eq!(found.ok(), Some(is_there));
     }
     shard.note_lost_entries();
     server.world.pass_ms(120_000);
     server.settle().await;
-    assert!(shard.check_no_loss().is_err() && chunks_in(&server.backend).is_empty());
+    assert!(shard.check_accepts_puts().is_err() && chunks_in(&server.backend).is_empty());
     shard.close(1, vec![ShardId::FIRST]).await.expect("closed");
     server.settle().await;
     assert_eq!(records_in_bucket(&server).await, numbered(0..20));

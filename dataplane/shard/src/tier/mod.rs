@@ -27,6 +27,8 @@ mod gateway_test;
 #[cfg(test)]
 mod lost_test;
 #[cfg(test)]
+mod rollback_test;
+#[cfg(test)]
 mod tier_test;
 
 use std::collections::HashMap;
@@ -80,6 +82,8 @@ struct State {
     progress: HashMap<ShardUid, Progress>,
     /// The open shards whose logs have lost entries that the bucket has.
     losses: HashMap<ShardUid, Evidence>,
+    /// The shards that a round has rewound, with the leader's term. The newest restore point shows that only later.
+    rewound: HashMap<ShardUid, Option<u64>>,
     /// For each shard, an entry that the bucket could not serve.
     unreadable: HashMap<ShardUid, (u64, BucketError)>,
 }

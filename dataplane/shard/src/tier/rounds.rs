@@ -115,6 +115,7 @@ impl Tier {
         let is_served = |shard| known.contains(&shard) || registry.archives.get(shard).is_some();
         state.unreadable.retain(|shard, _| is_served(*shard));
         state.losses.retain(|shard, _| known.contains(shard));
+        state.rewound.retain(|shard, _| known.contains(shard));
         let backlog = |it: &Progress| match it.stalled {
             Some(stalled) => Some(stalled.backlog),
             None => it.uploaded?.backlog,
@@ -150,7 +151,7 @@ impl Tier {
                 state.losses.remove(&target.shard);
             }
             // Its chunks would mix with the tails of the restore points.
-            let is_behind_point = state.losses.get(&target.shard) == Some(&Evidence::RestorePoint);
+            let is_behind_point = state.losses.get(&target.shard) == Some(&Evidence::Round);
             (
                 state
                     .progress
@@ -231,8 +232,9 @@ impl Tier {
     ) -> Result<(), TierError> {
         let group = shard.group();
         if target.may_leave_volume && !is_closed(group) {
-            self.note_loss(target.shard, Evidence::Chunk);
+            self.note_loss(target.shard, Evidence::Bucket);
         } else if group.leadership().is_here() {
+            self.check_continues_backup(group).await?;
             return self.set_aside(group).await;
         }
         Err(error)

@@ -176,7 +176,13 @@ impl Tier {
         for _ in 0..UPLOADS_MAX {
             let uploaded = match known {
                 Some(uploaded) if uploaded.is_current(group) => uploaded,
-                _ => known.insert(self.list_uploaded(group).await?),
+                _ => {
+                    let listed = self.list_uploaded(group).await?;
+                    if listed.is_listed() {
+                        self.check_continues_backup(group).await?;
+                    }
+                    known.insert(listed)
+                }
             };
             let end = journal.high_watermark().ok_or(LogError::Reloading)?;
             let indexes = uploaded.end_index..end.end_index;

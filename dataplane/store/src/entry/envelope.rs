@@ -87,8 +87,12 @@ impl Envelope {
             .saturating_add(u64::from(self.record_count))
     }
 
-    /// The checksum of the header in the log of `shard`. It covers that of the payload.
+    /// The checksum of the header in the log of `shard`. It covers that of the payload. Logs with the same one at an index have
+    /// the same entries up to there. It is 0 for entry 0, which has no records, because releases differ in its time.
     pub fn checksum(&self, shard: ShardUid) -> u32 {
+        if self.position.index == 0 {
+            return 0;
+        }
         u32_at(&self.encode(shard), 4)
     }
 

@@ -1,0 +1,332 @@
+//! Tests real rounds and restores around logs that lose entries: a stream's shard, and the internal one with its checkpoints.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_backup::{
+    Backup, BackupError, BackupOptions, Claim, Installation, Resources, Survey, restore,
+};
+use anabranch_bucket::{Faults, MemoryBackend, build_chunk};
+use anabranch_domain::backup::{RoundSpans, TailReport, TailRequest};
+use anabranch_domain::catalog::{
+    Account, Change, CreateStream, Shard, Snapshot, Stream, StreamBecameActive, StreamMode, Tags,
+};
+use anabranch_domain::names::TABLES_STREAM;
+use anabranch_domain::quota::Limits;
+use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::{ShardId, ShardUid, StreamName, StreamUid, Timestamp};
+use anabranch_process::Clock as _;
+use bytes::Bytes;
+
+use super::TierTarget;
+use super::tier_test::{DOWN, INITIAL_STATE, Server, TARGET};
+use crate::handle_test::{SHARD, World, all_texts, records};
+use crate::{ShardHandle, upload_tail};
+
+const STATE: ShardUid = ShardUid::from_bits(77);
+/// The records that the old volumes have.
+const COMMON: usize = 3;
+
+/// Each record has a checkpoint with the same text.
+type Texts = Vec<String>;
+
+struct Site(Server);
+
+#[tonic::async_trait]
+impl Installation for Site {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+        let account = Account::new(id.expect("an account"), region.expect("a region"));
+        let mut catalog = Snapshot::new(account, Limits::unlimited());
+        for (name, shard) in [("orders", SHARD), (TABLES_STREAM, STATE)] {
+            let name: StreamName = name.parse().expect("a name");
+            let uid = StreamUid::from_bits(shard.to_bits());
+            let create = CreateStream {
+                name: name.clone(),
+                uid,
+                mode: StreamMode::Provisioned,
+                shard_uids: vec![shard],
+                tags: Tags::new(),
+                max_record_size_kib: None,
+                warm_throughput_mibps: None,
+                record_distribution: None,
+            };
+            for change in [
+                Change::from(create),
+                StreamBecameActive { name, uid }.into(),
+            ] {
+                let applied = catalog.apply(&change, Timestamp::from_secs(1));
+                catalog = applied.expect("accepted").0;
+            }
+        }
+        catalog.into()
+    }
+
+    async fn resources(&self) -> Result<Resources, String> {
+        Ok(Resources::default())
+    }
+
+    async fn upload_tails(&self, _: &Snapshot, request: TailRequest) -> TailReport {
+        let _ = [SHARD, STATE].map(|it| self.shard(it));
+        upload_tail(&self.0.registry, "pod", &request).await
+    }
+
+    fn is_deleted(&self, _: StreamUid) -> bool {
+        false
+    }
+}
+
+impl Site {
+    fn shard(&self, uid: ShardUid) -> Arc<ShardHandle> {
+        self.0.registry.shard(uid, INITIAL_STATE)
+    }
+
+    async fn put(&self, prefix: &str, count: usize) -> Texts {
+        let texts: Texts = (0..count).map(|it| format!("{prefix} {it}")).collect();
+        for text in &texts {
+            self.0.world.pass_ms(1_000);
+            for uid in [SHARD, STATE] {
+                let appended = self.shard(uid).append(records(&[text])).await;
+                appended.expect("it appends");
+            }
+        }
+        texts
+    }
+
+    /// Lets all chunks become due, and runs the rounds of the pod.
+    async fn tier(&self) {
+        self.0.world.pass_ms(300_000);
+        let state = TierTarget {
+            shard: STATE,
+            may_leave_volume: false,
+            ..TARGET
+        };
+        for _ in 0..6 {
+            let (server, now) = (&self.0, self.0.world.clock.now());
+            let targets = [TARGET, state];
+            server.tier().round(&server.registry, &targets, now).await;
+            tokio::time::sleep(Duration::from_mins(1)).await;
+        }
+    }
+
+    /// A round of a new operator. Returns its time, or why it has no complete point.
+    async fn point(self: &Arc<Self>) -> Result<Timestamp, BackupError> {
+        self.0.world.pass_ms(1_000);
+        let options = BackupOptions {
+            interval: Duration::from_secs(10),
+            window: Duration::from_hours(24),
+            recovery_key: None,
+            name: String::new(),
+        };
+        let (bucket, clock) = (self.0.tier().bucket().clone(), self.0.world.clock.clone());
+        let backup = Backup::new(bucket, Claim::first(1), self.clone(), options, clock);
+        backup.now().await.map(|()| self.0.world.clock.now())
+    }
+
+    async fn restarted(self: Arc<Self>) -> Arc<Self> {
+        let server = Arc::into_inner(self).expect("no round runs").0;
+        Arc::new(Self(server.restarted().await))
+    }
+
+    async fn close(&self) {
+        let closed = self.shard(SHARD).close(1, vec![ShardId::FIRST]).await;
+        closed.expect("closed");
+    }
+
+    fn names(&self, folder: &str) -> Vec<String> {
+        let names = self.0.backend.objects().into_keys();
+        names.filter(|it| it.starts_with(folder)).collect()
+    }
+
+    /// The records and the checkpoints of a restore from a copy of the bucket.
+    async fn restored(&self, to: Option<Timestamp>) -> Result<[Texts; 2], BackupError> {
+        let copy = MemoryBackend::new();
+        for (name, bytes) in self.0.backend.objects() {
+            copy.insert(&name, bytes);
+        }
+        let new = Self(Server::on(World::new(), copy));
+        let bucket = new.0.tier().bucket();
+        let found = restore::find(bucket, to, None).await?;
+        let survey = Survey::of(bucket, &found.point).await?;
+        // Also with `--allow-missing`, which skips the check.
+        restore::tails_to_chunks(bucket, &found.point, &survey, &|_| ()).await?;
+        survey.check(&found.snapshot)?;
+        let mut both = [Texts::new(), Texts::new()];
+        for (uid, texts) in [SHARD, STATE].into_iter().zip(&mut both) {
+            let end = &found.point.shards[&uid];
+            let adopted = new.0.registry.adopt_archived(uid, INITIAL_STATE, end);
+            adopted.await.expect("adopted");
+            *texts = all_texts(&new.shard(uid)).await;
+        }
+        Ok(both)
+    }
+}
+
+/// An installation that is about to lose entries, and a copy of its volumes from the time of its first point.
+struct Fork {
+    lost: Arc<Site>,
+    old: Arc<Site>,
+    common: (Timestamp, Texts),
+}
+
+impl Fork {
+    async fn new() -> Self {
+        let backend = MemoryBackend::new();
+        let [lost, old] =
+            [(); 2].map(|()| Arc::new(Site(Server::on(World::new(), backend.clone()))));
+        let texts = lost.put("common", COMMON).await;
+        old.put("common", COMMON).await;
+        old.0.world.pass_ms(3_600_000);
+        let common = (lost.point().await.expect("complete"), texts);
+        Self { lost, old, common }
+    }
+
+    /// Two more points. Returns the time and the records of the last.
+    async fn go_on(&self, has_chunks: bool) -> (Timestamp, Texts) {
+        let mut texts = self.common.1.clone();
+        texts.extend(self.lost.put("lost", 2).await);
+        if has_chunks {
+            self.lost.tier().await;
+        }
+        self.lost.point().await.expect("complete");
+        texts.extend(self.lost.put("lost later", 2).await);
+        (self.lost.point().await.expect("complete"), texts)
+    }
+}
+
+fn both(texts: &Texts) -> [Texts; 2] {
+    [texts.clone(), texts.clone()]
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_volumes_that_start_by_mistake_destroy_nothing_also_with_an_outage_and_a_restart() {
+    for (has_chunks, new) in [(false, 0), (false, 2), (false, 4), (false, 9), (true, 9)] {
+        let fork = Fork::new().await;
+        let (time, good) = fork.go_on(has_chunks).await;
+        let (mut old, chunks) = (fork.old, fork.lost.names("shards/"));
+        old.0.backend.set_faults(DOWN);
+        old.put("new", new).await;
+        old.tier().await;
+        old.point().await.expect_err("the bucket is down");
+        old = old.restarted().await;
+        old.0.backend.set_faults(Faults::default());
+        // The operator is still down.
+        old.tier().await;
+        assert_eq!(old.names("shards/"), chunks, "{has_chunks} {new}");
+        let refused = old.shard(SHARD).append(records(&["late"])).await;
+        refused.expect_err("the pod has read the newest point");
+        for _ in 0..3 {
+            old.point().await.expect_err("partial");
+            old.tier().await;
+            old = old.restarted().await;
+        }
+        assert_eq!(old.names("shards/"), chunks);
+        for to in [None, Some(time)] {
+            assert_eq!(old.restored(to).await.expect("restored"), both(&good));
+        }
+    }
+}
+
+/// A forced recovery closes the shard at once, and a split after a rollback does so later.
+#[tokio::test(start_paused = true)]
+async fn after_an_accepted_loss_the_backup_continues_and_no_point_mixes_two_histories() {
+    for (has_chunks, new) in [(false, 0), (false, 2), (false, 9), (true, 0), (true, 4)] {
+        let fork = Fork::new().await;
+        let (time, _) = fork.go_on(has_chunks).await;
+        let (old, chunks) = (&fork.old, fork.lost.names("shards/"));
+        let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
+        old.close().await;
+        old.tier().await;
+        assert_eq!(old.names("shards/"), chunks, "only a round rewinds");
+        old.point().await.expect_err("the internal shard waits");
+        old.point().await.expect("complete");
+        old.tier().await;
+        assert_eq!(old.0.problems(), "");
+        assert_eq!(old.restored(None).await.expect("restored"), both(&kept));
+
+        let newest = old.names("points/").pop().expect("a point");
+        old.0
+            .backend
+            .insert(&newest, Bytes::from_static(b"damaged"));
+        let common = old.restored(Some(fork.common.0)).await;
+        assert_eq!(common.expect("restored"), both(&fork.common.1));
+        match old.restored(Some(time)).await {
+            Ok([records, _]) => assert!(new == 0 && records.len() == COMMON + 4, "{records:?}"),
+            Err(error) => assert!(matches!(error, BackupError::Incomplete(_)), "{error}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_log_that_has_lost_only_its_close_does_not_continue() {
+    let fork = Fork::new().await;
+    fork.lost.close().await;
+    fork.lost.point().await.expect("complete");
+    fork.old.point().await.expect_err("partial");
+    let refused = fork.old.shard(SHARD).append(records(&["late"])).await;
+    refused.expect_err("the records of its children are missing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_after_the_newest_point_needs_no_rewind() {
+    let fork = Fork::new().await;
+    fork.go_on(true).await;
+    for name in &fork.lost.names("points/")[1..] {
+        fork.lost.0.backend.remove(name);
+    }
+    let kept = [fork.common.1.clone(), fork.old.put("new", 3).await].concat();
+    fork.old.close().await;
+    fork.old.tier().await;
+    fork.old.point().await.expect("complete");
+    let restored = fork.old.restored(None).await;
+    assert_eq!(restored.expect("restored"), both(&kept));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chunk_of_another_history_fails_a_restore_wherever_it_ends_until_it_is_set_aside() {
+    for uid in [SHARD, STATE] {
+        for new in 1..7 {
+            let fork = Fork::new().await;
+            let (_, good) = fork.go_on(false).await;
+            // With a clock that is behind, nothing but the checksums tells the histories apart.
+            fork.old.0.world.set_ms(10_000);
+            fork.old.put("new", new).await;
+            let entries = fork.old.shard(uid).entries(0..u64::MAX, 1 << 20).await;
+            let (chunk, bytes) = build_chunk(&entries.expect("read"), None);
+            fork.old.0.backend.insert(&chunk.to_string(), bytes);
+            let error = fork.old.restored(None).await.expect_err("two histories");
+            assert!(error.to_string().contains(&chunk.to_string()), "{error}");
+            let common = fork.old.restored(Some(fork.common.0)).await;
+            assert_eq!(common.expect("restored"), both(&fork.common.1));
+            let bucket = fork.old.0.tier().bucket();
+            let mut found = restore::find(bucket, None, None).await.expect("found");
+            let survey = Survey::of(bucket, &found.point).await.expect("listed");
+            assert_eq!(found.leave_out_foreign_state(&survey), uid == STATE);
+            let survey = Survey::of(bucket, &found.point).await.expect("listed");
+            assert_eq!(survey.check(&found.snapshot).is_ok(), uid == STATE);
+            let marker = chunk.lost_marker();
+            fork.old.0.backend.insert(&marker, Bytes::new());
+            let restored = fork.old.restored(None).await;
+            assert_eq!(restored.expect("restored"), both(&good));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_keeps_its_checksum_when_it_is_archived() {
+    let site = Fork::new().await.lost;
+    site.close().await;
+    site.tier().await;
+    site.point().await.expect("complete");
+    let found = restore::find(site.0.tier().bucket(), None, None).await;
+    let found = found.expect("found");
+    let mut stream = Stream::clone(&found.snapshot.streams["orders"]);
+    let mut shard = Shard::clone(&stream.shards[&ShardId::FIRST]);
+    shard.archive = site.shard(SHARD).archivable().await.expect("loaded");
+    assert!(shard.archive.is_some());
+    stream.shards.insert(shard.id, shard.into());
+    let catalog = found.snapshot.with_stream(stream).expect("valid");
+    let (spans, ..) = RoundSpans::after(Some(&found.point)).finish(&catalog);
+    let end = |it: &ShardEnd| (it.end_index, it.last_checksum.expect("known"));
+    assert_eq!(end(&spans[&SHARD]), end(&found.point.shards[&SHARD]));
+}

@@ -1,9 +1,10 @@
-"""A server that runs on an older copy of its data directory rejects the positions of lost records."""
+"""A server that runs on an older copy of its data directory, and does not notice that, rejects the positions of lost records."""
 
 import shutil
 import time
 
 from harness import kinesis as k
+from harness.clock import Clock, needs_faketime
 
 SECOND = 1 << 36
 
@@ -38,9 +39,7 @@ def test_no_consumer_skips_the_records_after_a_restore(server, new_stream, tmp_p
     server.start()
     lost = put(server, stream, b"lost", 5)["SequenceNumber"]
     kept_iterator, lost_iterator = after(server, stream, kept), after(server, stream, lost)
-    server.kill()
-    server.data_dir = tmp_path / "backup"
-    server.start()
+    roll_back(server, tmp_path / "backup")
     # The lost position is first beyond the end, and then that of a new record.
     for count in (2, 8):
         put(server, stream, b"new", count)
@@ -83,3 +82,39 @@ def test_a_position_in_a_lost_child_is_not_taken_for_the_end_of_a_shard(server, 
         k.client(server).get_records(ShardIterator=iterator)
     with k.refused("ResourceNotFoundException"):
         k.iterator(k.client(server), stream, lost["ShardId"])
+
+
+def test_an_iterator_of_a_lost_child_does_not_read_a_new_shard_with_its_id(server, new_stream, tmp_path):
+    def split():
+        k.client(server).split_shard(StreamName=stream, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(1 << 127))
+        k.wait_active(k.client(server), stream)
+
+    stream = new_stream(server.start(), 1)
+    server.kill()
+    backup = shutil.copytree(server.data_dir, tmp_path / "backup")
+    server.start()
+    split()
+    iterators = [k.iterator(k.client(server), stream, "shardId-000000000001", kind) for kind in ("TRIM_HORIZON", "LATEST")]
+    roll_back(server, backup)
+    put(server, stream, b"in the parent")
+    split()
+    for iterator in iterators:
+        with k.refused("InvalidArgumentException", contains="restored from an earlier backup"):
+            k.client(server).get_records(ShardIterator=iterator)
+
+
+@needs_faketime
+def test_an_iterator_from_a_clock_that_was_ahead_skips_no_record(server, new_stream, tmp_path):
+    clock = Clock(tmp_path / "clock")
+    server.env = clock.environment()
+    stream = new_stream(server.start(), 1)
+    server.kill()
+    backup = shutil.copytree(server.data_dir, tmp_path / "backup")
+    clock.set("+3m")
+    iterator = after(server.start(), stream, put(server, stream, b"lost")["SequenceNumber"])
+    server.kill()
+    clock.set("+0")
+    roll_back(server, backup)
+    put(server, stream, b"new", 2)
+    with k.refused("ExpiredIteratorException"):
+        k.client(server).get_records(ShardIterator=iterator)

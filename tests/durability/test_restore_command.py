@@ -110,7 +110,7 @@ def test_a_lost_number_is_rejected_although_new_records_count_as_of_the_same_sec
 
 @needs_faketime
 def test_positions_from_a_clock_that_was_ahead_skip_nothing(server):
-    put(create(server), b"kept", 3)
+    kept = put(create(server), b"kept", 3)
     backup = back_up(server)
     clock = Clock(server.scratch / "clock")
     clock.set("+120")
@@ -118,7 +118,7 @@ def test_positions_from_a_clock_that_was_ahead_skip_nothing(server):
     kinesis = k.client(server.start())
     lost = put(kinesis, b"lost", 5)
     resumed = kinesis.get_records(ShardIterator=k.iterator(kinesis, STREAM))["NextShardIterator"]
-    iterators = [after(kinesis, lost), resumed]
+    iterators, valid = [after(kinesis, lost), resumed], after(kinesis, kept)
     move_to_restored(server, backup)
     server.env = {}
     kinesis = k.client(server.start())
@@ -126,7 +126,9 @@ def test_positions_from_a_clock_that_was_ahead_skip_nothing(server):
     with k.refused("InvalidArgumentException"):
         after(kinesis, lost)
     for iterator in iterators:
-        assert follow(kinesis, iterator) == [b"new"] * 10
+        with k.refused("ExpiredIteratorException"):
+            follow(kinesis, iterator)
+    assert follow(kinesis, valid) == [b"new"] * 10
 
 
 def test_a_finished_shard_gets_no_record_and_no_lost_shard_id_returns(server):

@@ -154,7 +154,7 @@ def test_damage_in_the_log_of_the_tables_shows_on_every_stream(server, new_strea
     assert problems(server, stream)[1].startswith("Consumers and pipes are unknown")
 
 
-def test_a_copied_or_moved_directory_keeps_its_shards_and_warns_until_the_next_start(server, new_stream):
+def test_a_copied_or_moved_directory_warns_until_the_next_start(server, new_stream):
     stream = new_stream(server.start(), 1)
     put(server, stream, b"kept")
     server.stop()
@@ -169,7 +169,7 @@ def test_a_copied_or_moved_directory_keeps_its_shards_and_warns_until_the_next_s
         subprocess.run(["cp", "-aT", backup, target], check=True)
         server.data_dir = target
         assert "copied or moved" in "".join(problems(server.start(), stream))
-        assert (len(k.shards(k.client(server), stream)), read(server, stream)) == (1, [b"kept"])
+        assert read(server, stream) == [b"kept"]
         assert problems(server.restart(), stream) == []
         server.stop()
     server.data_dir = server.scratch / "restored"

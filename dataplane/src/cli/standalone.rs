@@ -136,6 +136,14 @@ pub(super) struct StorageArgs {
     )]
     pub(super) data_dir: PathBuf,
 
+    /// The data directory was moved, or is part of an image: continue its shards. On an outdated copy, consumers can then skip records
+    #[arg(
+        long, value_name = "true|false", env = "ANABRANCH_KEEP_SHARDS", default_value = "false",
+        default_missing_value = "true", num_args = 0..=1, require_equals = true, hide_possible_values = true,
+        value_parser = BoolishValueParser::new()
+    )]
+    keep_shards: bool,
+
     /// Directory of DataStream and Pipe manifests (YAML) to apply at startup, like kubectl apply
     #[arg(long, value_name = "DIR", env = "ANABRANCH_MANIFESTS")]
     manifests: Option<PathBuf>,
@@ -420,6 +428,7 @@ impl StandaloneArgs {
             admin_listen: self.listeners.admin_listen.0,
             console: self.listeners.console(),
             data_dir: self.storage.data_dir.clone(),
+            keeps_shards: self.storage.keep_shards,
             manifests: self.storage.manifests.clone(),
             runtime_api: self.storage.runtime_api,
             autoscaling: !self.autoscaling.no_autoscaling,

@@ -1,59 +1,105 @@
-//! Notices that the files of a data directory are not those that the last start has left.
+//! Notices that the files of a data directory are not those that the last server has left (ADR 16).
 //!
-//! Each start creates a file that contains its own birth time. No tool copies a birth time on Linux. A move to another disk looks like
-//! an outdated copy, and a snapshot of the volume like the original, so the result is only a warning (ADR 16).
+//! Each start and each stop creates a file that contains its own birth time. No tool copies a birth time on Linux. After a stop,
+//! the file also has the path of the directory, so that a copy can look at its original.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::Path;
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use anabranch_shard::ShardRegistry;
-use anabranch_shard_api::ServerProblem;
 use tracing::warn;
+
+use super::copy::sync;
 
 pub(super) const FILE: &str = "BIRTH";
 const NEW_FILE: &str = "BIRTH.new";
+/// A time, and a path.
+const FILE_BYTES_MAX: u64 = 8 << 10;
 
-/// Warns if `directory`, which the caller has locked, was copied since its last start.
-pub(crate) fn warn_of_copy(directory: &Path, shards: &ShardRegistry) {
-    if is_copy(directory) {
-        let text = "The data directory was copied or moved since its last start. If it is a backup, consumers can skip new records.";
-        let advice = "If a server has used the original after the copy, stop this one and run `anabranch restore`. Otherwise all is \
-                      well, and the next start ends this warning.";
-        warn!(
-            advice,
-            "the data directory was copied or moved since its last start"
-        );
-        shards.report_start(ServerProblem::warning(text.to_owned(), advice));
-    }
-    if let Err(error) = renew(directory) {
-        warn!(%error, file = FILE, "failed to mark the data directory, so a copy is not noticed");
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Also if that is unknown.
+    Original,
+    /// No server has run on the original since the copy.
+    CurrentCopy,
+    /// It may be outdated. `id` stays the same until the directory is marked.
+    Copy { id: u64 },
 }
 
-/// False if that is unknown.
-fn is_copy(directory: &Path) -> bool {
-    let times = || {
+struct Birth {
+    stored_nanos: u128,
+    actual_nanos: u128,
+    /// Where a server has stopped. `None` while it runs, and after a crash.
+    stopped_in: Option<PathBuf>,
+}
+
+impl Birth {
+    fn read(directory: &Path) -> Option<Self> {
         let file = File::open(directory.join(FILE)).ok()?;
-        let stored: u128 = io::read_to_string(&file)
-            .ok()?
-            .strip_suffix('\n')?
-            .parse()
-            .ok()?;
-        Some((stored, birth_nanos(&file)?))
-    };
-    times().is_some_and(|(stored, actual)| stored != actual)
+        let text = io::read_to_string((&file).take(FILE_BYTES_MAX)).ok()?;
+        let (nanos, path) = text.split_once('\n')?;
+        Some(Self {
+            stored_nanos: nanos.parse().ok()?,
+            actual_nanos: birth_nanos(&file)?,
+            stopped_in: path.strip_suffix('\n').map(PathBuf::from),
+        })
+    }
+
+    fn is_copy(&self) -> bool {
+        self.stored_nanos != self.actual_nanos
+    }
 }
 
-/// A new file, so that a backup that is copied over it brings another time. It is not synced: an empty one says nothing.
-fn renew(directory: &Path) -> io::Result<()> {
-    let path = directory.join(NEW_FILE);
-    let mut file = File::create(&path)?;
-    if let Some(nanos) = birth_nanos(&file) {
-        file.write_all(format!("{nanos}\n").as_bytes())?;
+/// The caller has locked `directory`.
+pub(super) fn origin(directory: &Path) -> Origin {
+    let Some(birth) = Birth::read(directory).filter(Birth::is_copy) else {
+        return Origin::Original;
+    };
+    let original = birth.stopped_in.as_deref().and_then(Birth::read);
+    if original.is_some_and(|it| !it.is_copy() && it.stored_nanos == birth.stored_nanos) {
+        return Origin::CurrentCopy;
     }
-    fs::rename(path, directory.join(FILE))
+    let id = (birth.stored_nanos ^ birth.actual_nanos) & u128::from(u64::MAX);
+    let id = u64::try_from(id).expect("64 bits");
+    Origin::Copy { id }
+}
+
+/// Call it before the first request.
+pub(super) fn mark_started(directory: &Path) {
+    mark(directory, "");
+}
+
+/// Call it after the last write, while `directory` is locked.
+pub(crate) fn mark_stopped(directory: &Path) {
+    if let Ok(path) = directory.canonicalize() {
+        mark(directory, &format!("{}\n", path.display()));
+    }
+}
+
+fn mark(directory: &Path, path_line: &str) {
+    if let Err(error) = renew(directory, path_line) {
+        warn!(%error, file = FILE, "failed to mark the data directory, so a copy may not be noticed");
+        // It would say that the directory is unchanged, or make each start take it for a copy.
+        drop(fs::remove_file(directory.join(FILE)));
+    }
+}
+
+/// A new file, so that a backup that is copied over it brings another time.
+fn renew(directory: &Path, path_line: &str) -> io::Result<()> {
+    let (new, path) = (directory.join(NEW_FILE), directory.join(FILE));
+    let mut file = File::create(&new)?;
+    if let Some(nanos) = birth_nanos(&file) {
+        file.write_all(format!("{nanos}\n{path_line}").as_bytes())?;
+    }
+    file.sync_all()?;
+    drop(file);
+    fs::rename(new, &path)?;
+    // Some file systems report the time of the last change instead.
+    if Birth::read(directory).is_some_and(|it| it.is_copy()) {
+        fs::remove_file(path)?;
+    }
+    sync(directory)
 }
 
 /// `None` on a file system without birth times.

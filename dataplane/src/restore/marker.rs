@@ -26,9 +26,13 @@ impl Marker {
     pub(crate) fn new(entropy: &dyn Entropy) -> Self {
         let mut bytes = [0; 8];
         entropy.fill(&mut bytes);
+        Self::with_id(u64::from_be_bytes(bytes))
+    }
+
+    pub(super) fn with_id(id: u64) -> Self {
         Self {
             version: VERSION,
-            id: u64::from_be_bytes(bytes),
+            id,
             is_replaced: false,
         }
     }

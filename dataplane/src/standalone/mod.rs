@@ -62,6 +62,7 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
     };
     info!(signal, "stopping");
     server.stop(&components, backup.as_ref(), grace).await;
+    restore::mark_stopped(&options.data_dir);
     info!("stopped");
     Ok(())
 }
@@ -80,12 +81,7 @@ async fn start(
     let components = assemble::assemble(options, manifests.as_ref()).await;
     let components = components.context("start")?;
     let backup = ServerBackup::open(options, &components).await?;
-    // Read again, now that the directory is locked.
-    if let Some(marker) = Marker::read(&options.data_dir)? {
-        let completed = restore::complete(marker, &options.data_dir, &components).await;
-        completed.context("complete the restore")?;
-    }
-    restore::warn_of_copy(&options.data_dir, &components.served.registry);
+    restore::replace_outdated_shards(options, &components).await?;
     if let Some(manifests) = &manifests {
         let adding = components.pipes.add_files(manifests);
         adding.await.context("add the pipes of the manifests")?;

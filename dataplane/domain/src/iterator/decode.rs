@@ -3,8 +3,8 @@
 
 use thiserror::Error;
 
-use super::{Position, ShardIterator, VERSION};
-use crate::{SequenceNumber, ShardId, StreamUid, Timestamp};
+use super::{Issuer, Position, ShardIterator, VERSION, VERSION_WITH_ISSUER};
+use crate::{SequenceNumber, ShardId, ShardUid, StreamUid, Timestamp};
 
 /// The bytes are not a shard iterator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -14,9 +14,14 @@ pub struct InvalidIterator;
 impl ShardIterator {
     pub fn decode(bytes: &[u8]) -> Result<Self, InvalidIterator> {
         let mut fields = Fields(bytes);
-        if fields.take()? != [VERSION] {
-            return Err(InvalidIterator);
-        }
+        let issuer = match fields.take()? {
+            [VERSION] => None,
+            [VERSION_WITH_ISSUER] => Some(Issuer {
+                started_at: fields.timestamp()?,
+                shard: ShardUid::from_bytes(fields.take()?),
+            }),
+            _ => return Err(InvalidIterator),
+        };
         let issued_at = fields.timestamp()?;
         let stream_uid = StreamUid::from_bytes(fields.take()?);
         let shard =
@@ -32,6 +37,7 @@ impl ShardIterator {
             shard,
             position,
             issued_at,
+            issuer,
         })
     }
 }

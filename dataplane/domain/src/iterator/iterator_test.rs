@@ -35,19 +35,26 @@ fn any_iterator() -> impl Strategy<Value = ShardIterator> {
         0..=ShardId::INDEX_MAX,
         any_position(),
         any::<u64>(),
+        any::<Option<(u64, u128)>>(),
     )
-        .prop_map(|(stream, uid, shard, position, issued_at)| ShardIterator {
-            stream: stream.parse().unwrap(),
-            stream_uid: StreamUid::from_bits(uid),
-            shard: ShardId::new(shard).unwrap(),
-            position,
-            issued_at: Timestamp::from_millis(issued_at),
-        })
+        .prop_map(
+            |(stream, uid, shard, position, issued_at, issuer)| ShardIterator {
+                stream: stream.parse().unwrap(),
+                stream_uid: StreamUid::from_bits(uid),
+                shard: ShardId::new(shard).unwrap(),
+                position,
+                issued_at: Timestamp::from_millis(issued_at),
+                issuer: issuer.map(|(started_at, shard)| Issuer {
+                    started_at: Timestamp::from_millis(started_at),
+                    shard: ShardUid::from_bits(shard),
+                }),
+            },
+        )
 }
 
 #[test]
-fn the_format_of_version_1_never_changes() {
-    let iterator = ShardIterator {
+fn the_formats_never_change() {
+    let mut iterator = ShardIterator {
         stream: "orders".parse().unwrap(),
         stream_uid: StreamUid::from_bits(0x0102),
         shard: ShardId::new(3).unwrap(),
@@ -56,6 +63,7 @@ fn the_format_of_version_1_never_changes() {
             ordinal: 5,
         },
         issued_at: Timestamp::from_millis(6),
+        issuer: None,
     };
     let mut golden = vec![1];
     golden.extend([0, 0, 0, 0, 0, 0, 0, 6]);
@@ -63,6 +71,13 @@ fn the_format_of_version_1_never_changes() {
     golden.extend([0, 0, 0, 3]);
     golden.extend([6, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5]);
     golden.extend(b"orders");
+    assert_eq!(iterator.encode(), golden);
+    assert_eq!(ShardIterator::decode(&golden).as_ref(), Ok(&iterator));
+    iterator.issuer = Some(Issuer {
+        started_at: Timestamp::from_millis(7),
+        shard: ShardUid::from_bits(8),
+    });
+    let golden = [&[2][..], &[0; 7], &[7], &[0; 15], &[8], &golden[1..]].concat();
     assert_eq!(iterator.encode(), golden);
     assert_eq!(ShardIterator::decode(&golden), Ok(iterator));
 }
@@ -75,6 +90,7 @@ fn an_iterator_expires_after_five_minutes() {
         shard: ShardId::FIRST,
         position: Position::TrimHorizon,
         issued_at: Timestamp::from_millis(1_000),
+        issuer: None,
     };
     assert_eq!(iterator.check_age(Timestamp::from_millis(301_000)), Ok(()));
     let now = Timestamp::from_millis(301_001);

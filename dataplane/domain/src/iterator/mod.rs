@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! version 1 | issued_at ms 8 | stream uid 16 | shard 4 | position 1 + its fields | stream name, to the end
+//! version 2 | started_at ms 8 | shard uid 16 | the fields of version 1
 //! ```
 //!
 //! **Invariant:** an iterator of any release can be decoded during its lifetime of five minutes, and no input makes
@@ -15,10 +16,11 @@ use std::time::Duration;
 pub use decode::InvalidIterator;
 use thiserror::Error;
 
-use crate::{SequenceNumber, ShardId, StreamName, StreamUid, Timestamp};
+use crate::{SequenceNumber, ShardId, ShardUid, StreamName, StreamUid, Timestamp};
 
-/// The format version of new iterators.
+/// The format in a cluster, where gateways of an earlier release may read it.
 const VERSION: u8 = 1;
+const VERSION_WITH_ISSUER: u8 = 2;
 
 /// The position of the next record to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +44,15 @@ pub enum Position {
     },
 }
 
+/// What a single server adds. Its next start may be on an older copy of the data directory, and with any clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Issuer {
+    /// Identifies the run of the server.
+    pub started_at: Timestamp,
+    /// On the copy, another shard can get the same ID.
+    pub shard: ShardUid,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardIterator {
     /// For the error message if the stream no longer exists.
@@ -51,6 +62,7 @@ pub struct ShardIterator {
     pub shard: ShardId,
     pub position: Position,
     pub issued_at: Timestamp,
+    pub issuer: Option<Issuer>,
 }
 
 /// The iterator has expired. Holds the facts for AWS's error message.
@@ -79,8 +91,14 @@ impl ShardIterator {
 
     /// The bytes to encrypt.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(64 + self.stream.as_str().len());
-        bytes.push(VERSION);
+        let mut bytes = Vec::with_capacity(88 + self.stream.as_str().len());
+        if let Some(issuer) = self.issuer {
+            bytes.push(VERSION_WITH_ISSUER);
+            bytes.extend(issuer.started_at.as_millis().to_be_bytes());
+            bytes.extend(issuer.shard.to_bytes());
+        } else {
+            bytes.push(VERSION);
+        }
         bytes.extend(self.issued_at.as_millis().to_be_bytes());
         bytes.extend(self.stream_uid.to_bytes());
         bytes.extend(self.shard.index().to_be_bytes());

@@ -85,6 +85,9 @@ fn find(
     let shard = stream.shards.get(&iterator.shard);
     let shard =
         shard.ok_or_else(|| position::missing_shard(stream, iterator.shard, account.as_str()))?;
+    if iterator.issuer.is_some_and(|it| it.shard != shard.uid) {
+        return Err(position::lost_shard(stream, shard.id, account.as_str()));
+    }
     Ok((Arc::clone(stream), Arc::clone(shard)))
 }
 

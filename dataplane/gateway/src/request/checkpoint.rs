@@ -222,10 +222,13 @@ pub(crate) async fn start_of(
     let (ReadFrom::Ordinal(ordinal) | ReadFrom::Resume(Resume { ordinal, .. })) = from else {
         return Ok(from);
     };
-    let opened_at = services.catalog.opened_at();
-    if opened_at.is_none_or(|opened_at| iterator.issued_at > opened_at) {
+    let is_of_earlier_run = |started: &Timestamp| match iterator.issuer {
+        Some(issuer) => issuer.started_at != *started,
+        None => iterator.issued_at <= *started,
+    };
+    let Some(started) = services.catalog.opened_at().filter(is_of_earlier_run) else {
         return Ok(from);
-    }
+    };
     let lookup = Lookup {
         services,
         stream,
@@ -235,7 +238,9 @@ pub(crate) async fn start_of(
         None => false,
         Some(last) => match lookup.find(last).await? {
             // An arrival in the future comes from a wrong clock, and proves nothing.
-            Found::Record { arrival } => iterator.issued_at < arrival && arrival <= services.now(),
+            Found::Record { arrival } => {
+                iterator.issued_at.min(started) < arrival && arrival <= services.now()
+            }
             Found::Lost => false,
             Found::End(_) => true,
         },

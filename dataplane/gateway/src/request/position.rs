@@ -263,7 +263,7 @@ pub(crate) fn check_not_lost(
     Ok(())
 }
 
-fn lost_shard(stream: &Stream, shard: ShardId, account: &str) -> ApiError {
+pub(crate) fn lost_shard(stream: &Stream, shard: ShardId, account: &str) -> ApiError {
     // The Kinesis Client Library takes `ResourceNotFoundException` for the end of the shard, and reports nothing.
     invalid_argument(format!(
         "Shard {shard} in stream {} under account {account} does not exist, because the stream was restored from an \

@@ -1,7 +1,7 @@
 //! Shard iterators: encrypted and authenticated tokens with a position in a shard.
 
 use anabranch_domain::catalog::{Shard, Stream};
-use anabranch_domain::iterator::{ExpiredIterator, Position, ShardIterator};
+use anabranch_domain::iterator::{ExpiredIterator, Issuer, Position, ShardIterator};
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::{ApiError, ErrorKind};
 
@@ -21,6 +21,10 @@ pub(crate) fn seal(
         shard: shard.id,
         position,
         issued_at: services.now(),
+        issuer: services.catalog.opened_at().map(|started_at| Issuer {
+            started_at,
+            shard: shard.uid,
+        }),
     };
     services
         .token_key

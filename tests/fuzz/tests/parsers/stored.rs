@@ -85,6 +85,7 @@ fn fuzz_shard_iterators() {
             shard: ShardId::FIRST,
             position,
             issued_at: NOW,
+            issuer: None,
         };
         iterator.encode()
     });

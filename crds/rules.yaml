@@ -55,13 +55,15 @@
 - {kind: DataStream, spec: {retention: 365d}}
 - {kind: DataStream, spec: {retention: 24h30m}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 8760h}}
-- {kind: DataStream, spec: {localRetention: 30s}}
+- {kind: DataStream, spec: {localRetention: 60s}}
+- {kind: DataStream, spec: {localRetention: 100s}}
+- {kind: DataStream, spec: {localRetention: 59s}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
 - {kind: DataStream, spec: {localRetention: 6h}}
 - {kind: DataStream, spec: {localRetention: 7d}}
-- {kind: DataStream, spec: {localRetention: 0s}, refused: "localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h"}
-- {kind: DataStream, spec: {localRetention: 500ms}, refused: "localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h"}
-- {kind: DataStream, spec: {localRetention: 1h30m}, refused: "localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h"}
-- {kind: DataStream, spec: {localRetention: 100000s}, refused: "localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 0s}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 500ms}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 1h30m}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 100000s}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
 - {kind: DataStream, spec: {maxRecordSize: 512Ki}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 11Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 1.5Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}

@@ -156,12 +156,12 @@ pub struct DataStreamSpec {
     .message(refusal::RETENTION))]
     pub retention: String,
 
-    /// How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`. Older records are read
-    /// from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket. Defaults to the
-    /// setting of the installation.
+    /// How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`, and at least `1m`.
+    /// Older records are read from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket.
+    /// Defaults to the setting of the installation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
-    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,4}[smhd]$')").message(refusal::LOCAL_RETENTION))]
+    #[x_kube(validation = Rule::new("self.matches('^([1-9][0-9]{0,4}[mhd]|([6-9][0-9]|[1-9][0-9]{2,4})s)$')").message(refusal::LOCAL_RETENTION))]
     pub local_retention: Option<String>,
 
     /// Maximum size of a record's data, without its partition key: `1Mi` to `10Mi`.

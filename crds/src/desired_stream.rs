@@ -246,6 +246,7 @@ fn retention_hours(text: &str) -> Result<u32, InvalidSpec> {
 fn local_retention(text: &str) -> Result<Duration, InvalidSpec> {
     quantity::duration(text)
         .filter(|_| text.len() <= 6 && !text.starts_with('0') && !text.ends_with("ms"))
+        .filter(|it| *it >= Duration::from_mins(1))
         .ok_or(invalid("spec.localRetention", refusal::LOCAL_RETENTION))
 }
 

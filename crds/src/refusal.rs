@@ -14,7 +14,7 @@ pub const SHARDS: &str = "shards must be between 1 and 10000";
 pub const RETENTION: &str =
     "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d";
 /// `DataStream.spec.localRetention`.
-pub const LOCAL_RETENTION: &str = "localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h";
+pub const LOCAL_RETENTION: &str = "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h";
 /// `DataStream.spec.maxRecordSize`.
 pub const MAX_RECORD_SIZE: &str =
     "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi";

@@ -372,14 +372,14 @@ spec:
                 type: object
               localRetention:
                 description: |-
-                  How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`. Older records are read
-                  from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket. Defaults to the
-                  setting of the installation.
+                  How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`, and at least `1m`.
+                  Older records are read from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket.
+                  Defaults to the setting of the installation.
                 maxLength: 16
                 type: string
                 x-kubernetes-validations:
-                - message: 'localRetention must be a number from 1 to 99999 with the unit s, m, h or d: for example 30m or 6h'
-                  rule: self.matches('^[1-9][0-9]{0,4}[smhd]$')
+                - message: 'localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h'
+                  rule: self.matches('^([1-9][0-9]{0,4}[mhd]|([6-9][0-9]|[1-9][0-9]{2,4})s)$')
               maxRecordSize:
                 default: 1Mi
                 description: 'Maximum size of a record''s data, without its partition key: `1Mi` to `10Mi`.'

@@ -10,9 +10,12 @@ use anabranch_backup::RecoveryKey;
 use anabranch_bucket::BucketArgs;
 use anabranch_crds::quantity;
 use anabranch_domain::Timestamp;
+use anabranch_domain::tiering::LOCAL_RETENTION_MIN;
 use anyhow::Context as _;
 
 use crate::resources::{Cloud, PodBucketSettings};
+
+const KEY_FILE_BYTES_MAX: u64 = 4_096;
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Object store")]
@@ -41,8 +44,8 @@ pub struct BackupArgs {
     )]
     pub object_store_ca_key: String,
 
-    /// How long records stay on the volumes, for streams without localRetention. Defaults to the default of shard pods
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_LOCAL_RETENTION", value_parser = parse_duration)]
+    /// How long records stay on the volumes, for streams without localRetention. At least 1m. Defaults to the default of shard pods
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_LOCAL_RETENTION", value_parser = parse_local_retention)]
     pub local_retention: Option<Duration>,
 
     /// Time between restore points
@@ -82,7 +85,7 @@ pub struct BackupArgs {
 impl BackupArgs {
     pub(super) fn read_recovery_key(&self) -> anyhow::Result<Option<RecoveryKey>> {
         let read = |path: &PathBuf| {
-            let text = std::fs::read_to_string(path);
+            let text = anabranch_user_files::read_text(path, KEY_FILE_BYTES_MAX);
             anyhow::Ok(text.context("read the recovery key")?.parse()?)
         };
         self.recovery_key.as_ref().map(read).transpose()
@@ -132,10 +135,45 @@ fn parse_duration(text: &str) -> Result<Duration, &'static str> {
     duration.ok_or("use a number with the unit s, m, h or d")
 }
 
+/// Shard pods would not start with less.
+fn parse_local_retention(text: &str) -> Result<Duration, &'static str> {
+    let duration = Some(parse_duration(text)?).filter(|it| *it >= LOCAL_RETENTION_MIN);
+    duration.ok_or("must be at least 1m")
+}
+
 fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
     let time = text.parse::<jiff::Timestamp>().ok();
     let millis = time.and_then(|it| u64::try_from(it.as_millisecond()).ok());
     millis
         .map(Timestamp::from_millis)
         .ok_or("use a time such as 2026-01-31T12:00:00Z")
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, Command, FromArgMatches as _};
+
+    use super::*;
+
+    #[test]
+    fn a_recovery_key_that_was_saved_on_windows_is_read() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, format!("\u{feff}{}=\r\n", "A".repeat(43))).expect("written");
+        let flag = format!("--recovery-key={}", file.path().display());
+        let command = BackupArgs::augment_args(Command::new("operator"));
+        let args = BackupArgs::from_arg_matches(&command.get_matches_from(["operator", &flag]));
+        assert!(matches!(
+            args.expect("flags").read_recovery_key(),
+            Ok(Some(_))
+        ));
+    }
+
+    #[test]
+    fn a_local_retention_that_shard_pods_refuse_is_refused() {
+        let is_accepted = |time| {
+            let command = BackupArgs::augment_args(Command::new("operator"));
+            (command.try_get_matches_from(["operator", "--local-retention", time])).is_ok()
+        };
+        assert_eq!(["59s", "60s", "1m"].map(is_accepted), [false, true, true]);
+    }
 }

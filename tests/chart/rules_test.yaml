@@ -424,6 +424,54 @@ tests:
               summary: The api certificate has expired
               runbook: docs/runbooks/certificate-expiring.md
 
+  - name: a restore point from a clock that is ahead
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_backup_last_complete_point_timestamp_seconds{namespace="a"}', values: '7200x6'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: AnabranchBackupBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a}
+            exp_annotations:
+              summary: The bucket has no recent and complete restore point of the namespace a
+              runbook: docs/runbooks/backup-behind.md
+
+  - name: a bucket that denies reads or deletions, beside a first check, a short outage and a drill
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_backup_unchecked{namespace="a"}', values: '1x20'}
+      - {series: 'anabranch_backup_unchecked{namespace="b"}', values: '1x10 0x10'}
+      - {series: 'anabranch_tier_failures_total{namespace="a", pod="p-0"}', values: '0+2x20'}
+      - {series: 'anabranch_tier_failures_total{namespace="b", pod="p-0"}', values: '0+2x5 10x15'}
+      - {series: 'anabranch_backup_collection_failing{namespace="a"}', values: '1x181'}
+      - {series: 'anabranch_backup_collection_failing{namespace="b"}', values: '1x130 0x50'}
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: AnabranchBackupUnchecked
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a}
+            exp_annotations:
+              summary: The backup of the namespace a is not checked for lost objects
+              runbook: docs/runbooks/bucket-failing.md
+      - eval_time: 18m
+        alertname: AnabranchTieringFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pod: p-0}
+            exp_annotations:
+              summary: p-0 cannot move records to the bucket
+              runbook: docs/runbooks/bucket-failing.md
+      - eval_time: 130m
+        alertname: AnabranchBucketGrowing
+        exp_alerts: []
+      - eval_time: 181m
+        alertname: AnabranchBucketGrowing
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a}
+            exp_annotations:
+              summary: Old objects of the namespace a are not deleted from the bucket
+              runbook: docs/runbooks/bucket-failing.md
+
   - name: a backup that has lost an object
     interval: 1m
     input_series:

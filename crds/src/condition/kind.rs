@@ -37,7 +37,7 @@ pub enum ConditionType {
     /// One node or zone has so many replicas of a shard that the others are no majority. Absent if no node does and the zones are
     /// unknown.
     SharedZone,
-    /// The bucket has a recent and complete restore point. Absent without an object store.
+    /// The bucket has a recent and complete restore point, and no check has missed an object. Absent without an object store.
     BackupCurrent,
     /// A type written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]

@@ -74,6 +74,8 @@ pub enum Reason {
     ZoneNotRedundant,
     /// The newest complete restore point is too old, or there is none: the message says why.
     BackupBehind,
+    /// The checks of the newest restore point fail, or a clock is wrong: the message says which.
+    BackupUnchecked,
     /// A reason written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

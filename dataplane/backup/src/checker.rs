@@ -1,23 +1,30 @@
 //! Looks for objects of the newest point that the bucket has lost.
 //!
-//! A [`Survey`] decides, but takes a listing for each shard. So it runs as often as a budget allows, and early if a quick check
-//! misses an object. All pauses count rounds: at the default interval, a listing in each round costs $1.30 a month.
+//! A [`Survey`] decides, but reads the footers of many tails. So it runs as often as a budget allows, and early if a quick check
+//! misses an object that it has seen before. All pauses count rounds: at the default interval, a listing in each round costs $1.30
+//! a month.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anabranch_bucket::Bucket;
-use anabranch_domain::ShardUid;
-use anabranch_domain::backup::Point;
+use anabranch_domain::backup::{FullCheck, Point};
 use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::{ShardUid, with_causes};
+use tracing::warn;
 
-use crate::objects::{list_tails, round_of};
-use crate::survey::{Depth, PAGE, coverage};
+use crate::chunk_listing::{self, ListedChunks};
+use crate::findings::Findings;
+use crate::objects::PAGE_NAMES;
+use crate::tail_watch::TailWatch;
 use crate::{BackupError, Gap, Survey};
 
-/// Rounds between two checks, at least.
+/// Rounds between two checks, at least. A quick check gets one listing for each.
 const PAUSE_MIN: u64 = 6;
-/// The budget of the surveys. The other checks get one listing for each round.
+/// The budget of the surveys.
 const LISTINGS_PER_ROUND: u64 = 2;
+/// So many checks in a row must fail before the status says so.
+const FAILURES_REPORTED: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
@@ -26,23 +33,37 @@ pub(crate) struct Checker {
     /// A suspicion starts a survey from this round on. That one is charged to the next.
     early_survey: u64,
     next_recheck: u64,
-    /// The tails that were listed, from the first round that the last survey needed.
-    tails: BTreeSet<String>,
-    first_round: u64,
-    /// For each shard, the end of its chunks at the last survey. Each check lists the first.
-    chunked: VecDeque<(ShardUid, u64)>,
+    /// The last survey of all shards by this process.
+    full_check: Option<FullCheck>,
+    /// Checks in a row that have failed.
+    failures: u32,
+    failed_survey: Option<FailedSurvey>,
+    tails: TailWatch,
+    /// For each shard, the end of the chunks that were listed.
+    chunked: BTreeMap<ShardUid, u64>,
+    /// Where the quick check of chunks continues.
+    next_shard: Option<ShardUid>,
     /// What a quick check has missed since the last survey.
     suspicion: Option<String>,
     /// The shards with gaps, and their description.
     damage: Option<(BTreeSet<ShardUid>, String)>,
 }
 
+#[derive(Debug)]
+struct FailedSurvey {
+    error: String,
+    pause: u64,
+    retry_round: u64,
+}
+
+/// The result of one check.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
-    pub loss: Option<String>,
-    pub lacks_catalog: bool,
+pub(crate) struct Checked {
+    /// Why the catalog is unusable.
+    lost_catalog: Option<String>,
     /// To upload again.
-    pub gaps: Vec<Gap>,
+    gaps: Vec<Gap>,
+    error: Option<String>,
 }
 
 impl Checker {
@@ -51,105 +72,164 @@ impl Checker {
         &mut self,
         bucket: &Bucket,
         (point, catalog): (&Point, &Snapshot),
+        interval: Duration,
         collected: &(dyn Fn() -> u64 + Sync),
-    ) -> Result<Option<Findings>, BackupError> {
+    ) -> Option<Checked> {
         let round = point.name.round;
-        if round < self.next_check {
-            return Ok(None);
+        if round < self.next_check && (self.failures > 0 || !self.is_overdue(point)) {
+            return None;
         }
         self.next_check = round + PAUSE_MIN;
-        let mut findings = Findings::default();
-        match bucket
-            .get_range(&point.catalog, 0..1)
-            .await
-            .map_err(BackupError::from)
+        let mut checked = Checked::default();
+        let quick = self.check_quickly(bucket, point, collected, &mut checked);
+        if let Err(error) = quick.await {
+            checked.error = Some(with_causes(&error));
+        } else if let Some(failed) =
+            (self.failed_survey.as_ref()).filter(|it| round < it.retry_round)
         {
-            Err(error) if error.is_loss() => {
-                (findings.loss, findings.lacks_catalog) = (Some(error.to_string()), true);
+            checked.error = Some(failed.error.clone());
+        } else {
+            match self.survey(bucket, (point, catalog), interval).await {
+                Ok(gaps) => (checked.gaps, self.failed_survey) = (gaps, None),
+                Err(error) => checked.error = Some(self.note_failed_survey(point, &error)),
             }
-            read => drop(read?),
         }
-        let listings = self.check_tails(bucket, point, collected).await?
-            + self.check_chunks(bucket, point).await?;
-        let is_early = self.suspicion.is_some() && round >= self.early_survey;
-        if round >= self.next_survey || is_early {
-            // For the case of an error, which may come at the end of the survey.
-            self.next_check += point.shards.len() as u64 / 8;
-            let survey = Survey::of(bucket, point).await?;
-            self.early_survey = self.next_survey.max(round);
-            self.next_survey = self.early_survey + survey.listings / LISTINGS_PER_ROUND;
-            self.remember(point, &survey);
-            let suspicion = self.suspicion.take();
-            findings.gaps = self.note_gaps(catalog, survey, suspicion);
-            self.next_recheck = round;
-        } else if let Some((shards, _)) =
-            self.damage.as_ref().filter(|_| round >= self.next_recheck)
-        {
-            let mut damaged = point.clone();
-            damaged.shards.retain(|shard, _| shards.contains(shard));
-            self.next_recheck = round + damaged.shards.len() as u64 / 8;
-            let survey = Survey::of(bucket, &damaged).await?;
-            self.next_recheck = round + survey.listings;
-            findings.gaps = self.note_gaps(catalog, survey, None);
-        }
-        self.next_check = round + PAUSE_MIN.max(listings);
-        let damage = self.damage.as_ref().map(|(_, text)| text.clone());
-        findings.loss = findings.loss.or(damage).or_else(|| self.suspicion.clone());
-        Ok(Some(findings))
+        self.failures = match &checked.error {
+            Some(error) => {
+                warn!(error, "failed to check the backup, retrying later");
+                self.failures.saturating_add(1)
+            }
+            None => 0,
+        };
+        Some(checked)
     }
 
-    /// Returns the number of listings.
-    async fn check_tails(
+    /// A check that has failed ends no earlier finding.
+    pub(crate) fn report(&self, checked: Checked, findings: &mut Findings) {
+        if !checked.gaps.is_empty() {
+            let gaps = checked.gaps.iter().map(|it| (it.shard, it.indexes.start));
+            findings.resend_from = gaps.collect();
+        }
+        findings.lacks_catalog |= checked.lost_catalog.is_some();
+        findings.full_check = self.full_check.or(findings.full_check);
+        let damage = self.damage.as_ref().map(|(_, text)| text.clone());
+        let loss = (checked.lost_catalog.or(damage)).or_else(|| self.suspicion.clone());
+        if checked.error.is_none() || loss.is_some() {
+            findings.loss = loss;
+        }
+        if checked.error.is_none() || self.failures >= FAILURES_REPORTED {
+            findings.check_error = checked.error;
+        }
+    }
+
+    /// Also after a jump of the clock.
+    fn is_overdue(&self, point: &Point) -> bool {
+        !(self.full_check).is_some_and(|it| it.is_valid_at(point.name.time))
+    }
+
+    async fn check_quickly(
         &mut self,
         bucket: &Bucket,
         point: &Point,
         collected: &(dyn Fn() -> u64 + Sync),
-    ) -> Result<u64, BackupError> {
-        let listed = list_tails(bucket, point.name.claim.generation, self.first_round).await?;
-        let listed: BTreeSet<_> = listed.into_iter().map(|it| it.name).collect();
-        let kept = collected().max(self.first_round);
-        let mut vanished = self.tails.difference(&listed);
-        if let Some(name) = vanished.find(|it| round_of(it).is_some_and(|(_, round)| round >= kept))
-        {
-            self.suspicion = Some(format!("the object {name} is missing in the bucket"));
+        checked: &mut Checked,
+    ) -> Result<(), BackupError> {
+        let read = bucket.get_range(&point.catalog, 0..1).await;
+        match read.map_err(BackupError::from) {
+            Err(error) if error.is_loss() => checked.lost_catalog = Some(error.to_string()),
+            read => drop(read?),
         }
-        self.tails = listed;
-        Ok((self.tails.len() / PAGE) as u64 + 1)
+        // Only a survey knows what to expect.
+        if self.full_check.is_none() {
+            return Ok(());
+        }
+        let (generation, mut listings) = (point.name.claim.generation, 0);
+        while listings == 0 || (listings < PAUSE_MIN / 2 && !self.tails.is_at_end()) {
+            listings += 1;
+            if let Some(name) = self.tails.list_page(bucket, generation, collected).await? {
+                self.suspicion = Some(format!("the object {name} is missing in the bucket"));
+            }
+        }
+        loop {
+            listings += self.check_chunks(bucket, point).await?;
+            if listings >= PAUSE_MIN || self.next_shard.is_none() {
+                break;
+            }
+        }
+        self.next_check = point.name.round + PAUSE_MIN.max(listings);
+        Ok(())
     }
 
-    /// Returns the number of listings.
+    /// Checks the next shards, at least one. Returns the number of listings.
     async fn check_chunks(&mut self, bucket: &Bucket, point: &Point) -> Result<u64, BackupError> {
-        let Some((shard, end)) = self.chunked.pop_front() else {
-            return Ok(0);
-        };
-        let Some(span) = point.shards.get(&shard) else {
-            return Ok(0);
-        };
-        let wanted = span.start_index..end.min(span.end_index);
-        let listed = coverage(bucket, shard, wanted.clone(), Depth::Ends).await?;
-        match listed.coverage.first_gap(wanted) {
-            Some(gap) => {
-                let index = gap.start;
+        let first = self.next_shard.unwrap_or(ShardUid::from_bits(0));
+        let wanted = chunk_listing::wanted(point.shards.range(first..));
+        let wanted: Vec<_> = wanted.take(PAGE_NAMES + 1).collect();
+        let batch = &wanted[..wanted.len().min(PAGE_NAMES)];
+        let (listed, listings) = chunk_listing::list_first(bucket, batch).await?;
+        self.next_shard = wanted.get(listed.len()).map(|it| it.0);
+        for (ListedChunks { coverage, .. }, (shard, indexes)) in listed.iter().zip(&wanted) {
+            let gap = coverage.first_gap(indexes.clone());
+            let index = gap.as_ref().map_or(indexes.end, |it| it.start);
+            let before = self.chunked.insert(*shard, index);
+            if gap.is_some() && Some(index) < before {
                 self.suspicion = Some(format!(
                     "the chunk with the log entry {index} is missing in shards/{shard}"
                 ));
             }
-            None => self.chunked.push_back((shard, end)),
         }
-        Ok(listed.listings)
+        Ok(listings)
+    }
+
+    /// Surveys all shards, or the damaged ones, if that is due.
+    async fn survey(
+        &mut self,
+        bucket: &Bucket,
+        (point, catalog): (&Point, &Snapshot),
+        interval: Duration,
+    ) -> Result<Vec<Gap>, BackupError> {
+        let round = point.name.round;
+        let is_early = self.suspicion.is_some() && round >= self.early_survey;
+        if round >= self.next_survey || is_early || self.is_overdue(point) {
+            let survey = Survey::of(bucket, point).await?;
+            self.early_survey = self.next_survey.max(round);
+            self.next_survey = self.early_survey + survey.listings / LISTINGS_PER_ROUND;
+            let pause = self.next_survey - round + PAUSE_MIN;
+            self.full_check = Some(FullCheck::new(point.name.time, pause, interval));
+            self.next_recheck = round;
+            self.remember(point, &survey);
+            let suspicion = self.suspicion.take();
+            return Ok(self.note_gaps(catalog, survey, suspicion));
+        }
+        let Some((shards, _)) = self.damage.as_ref().filter(|_| round >= self.next_recheck) else {
+            return Ok(Vec::new());
+        };
+        let mut damaged = point.clone();
+        damaged.shards.retain(|shard, _| shards.contains(shard));
+        let survey = Survey::of(bucket, &damaged).await?;
+        self.next_recheck = round + survey.listings;
+        Ok(self.note_gaps(catalog, survey, None))
+    }
+
+    /// The error may have come at the end of the survey, so the pause doubles, up to about its cost.
+    fn note_failed_survey(&mut self, point: &Point, error: &BackupError) -> String {
+        let pause_max = PAUSE_MIN + point.shards.len() as u64 / 8;
+        let earlier = self.failed_survey.as_ref();
+        let pause = earlier.map_or(PAUSE_MIN, |it| pause_max.min(it.pause * 2));
+        let failed = self.failed_survey.insert(FailedSurvey {
+            error: with_causes(error),
+            pause,
+            retry_round: point.name.round + pause,
+        });
+        failed.error.clone()
     }
 
     fn remember(&mut self, point: &Point, survey: &Survey) {
-        let first = survey.tails.first().and_then(|it| round_of(&it.name));
-        self.first_round = first.map_or(point.name.round, |(_, round)| round);
-        let ends = point.shards.iter().filter_map(|(shard, span)| {
-            let wanted = span.start_index..span.end_index;
-            let gap = survey
-                .chunked
-                .get(shard)
-                .and_then(|it| it.first_gap(wanted));
-            let end = gap.map_or(span.end_index, |it| it.start);
-            (end > span.start_index).then_some((*shard, end))
+        self.tails.reset(&survey.tails, point.name.round);
+        let ends = chunk_listing::wanted(point.shards.iter()).map(|(shard, indexes)| {
+            let coverage = survey.chunked.get(&shard);
+            let gap = coverage.and_then(|it| it.first_gap(indexes.clone()));
+            (shard, gap.map_or(indexes.end, |it| it.start))
         });
         self.chunked = ends.collect();
     }
@@ -165,5 +245,12 @@ impl Checker {
             (survey.gaps.iter().map(|it| it.shard).collect(), text)
         });
         survey.gaps
+    }
+}
+
+#[cfg(test)]
+impl Checker {
+    pub(crate) const fn postpone_survey(&mut self, round: u64) {
+        (self.next_survey, self.early_survey) = (round, round);
     }
 }

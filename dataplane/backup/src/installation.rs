@@ -38,6 +38,11 @@ pub trait Installation: Send + Sync {
         None
     }
 
+    /// Whether only expiry changes a closed log while this process runs. In a cluster, a forced recovery can shorten one.
+    fn are_closed_logs_final(&self) -> bool {
+        false
+    }
+
     /// Tells whether the installation may upload chunks.
     fn set_owner(&self, _is_owner: bool) {}
 

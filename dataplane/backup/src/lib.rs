@@ -15,8 +15,10 @@
 //! of a shard from the catalog.
 
 mod checker;
+mod chunk_listing;
 mod collector;
 mod error;
+mod findings;
 #[cfg(test)]
 #[allow(dead_code, reason = "compressed bytes may change")]
 #[path = "../../store/tests/golden_file.rs"]
@@ -29,18 +31,20 @@ mod metrics;
 mod model_test;
 mod objects;
 pub mod owners;
+mod point_encoder;
 pub mod restore;
 mod rewinds;
 mod rounds;
 mod secrets;
 mod survey;
+mod tail_watch;
 mod tails;
 
 pub use anabranch_domain::backup::Claim;
 pub use error::BackupError;
 pub use installation::{Installation, Resources};
 pub use metrics::BackupMetrics;
-pub use objects::{list_points, list_points_after, read_point};
+pub use objects::{list_points, list_points_after, newest_point, read_point};
 pub use rounds::{Backup, BackupOptions};
 pub use secrets::{InvalidRecoveryKey, RecoveryKey, Secrets};
 pub use survey::{Gap, Survey};

@@ -6,8 +6,17 @@ use anabranch_domain::tiering::Rewind;
 use super::*;
 use crate::checker::Checker;
 
+#[path = "check_test.rs"]
+mod checks;
+
 /// A quiet installation, whose pod treats its logs as a real one does.
 struct Quiet(Bucket, Mutex<World>);
+
+impl Quiet {
+    fn log<T>(&self, shard: ShardUid, change: impl FnOnce(&mut Log) -> T) -> T {
+        change(self.1.lock().unwrap().logs.entry(shard).or_default())
+    }
+}
 
 #[async_trait::async_trait]
 impl Installation for Quiet {
@@ -22,42 +31,25 @@ impl Installation for Quiet {
     async fn upload_tails(&self, _: &Snapshot, request: TailRequest) -> TailReport {
         let (mut writer, mut report) = (TailWriter::new(&self.0, &request, "pod"), Vec::new());
         for known in &request.shards {
-            let log = self
-                .1
-                .lock()
-                .unwrap()
-                .logs
-                .entry(known.uid)
-                .or_default()
-                .clone();
-            let checksum = |end: u64| {
-                let last = log
-                    .entries
-                    .get(usize::try_from(end.checked_sub(1)?).unwrap())?;
-                Some(last.envelope().checksum(known.uid))
-            };
-            let mut end = ShardEnd {
-                start_index: log.start,
+            let log = self.log(known.uid, |it| it.clone());
+            let (mut from, mut rewind) = (known.resend_from.unwrap_or(known.span.end_index), None);
+            let end = ShardEnd {
                 end_index: log.end(),
-                last_checksum: checksum(log.end()),
                 ..ShardEnd::default()
             };
-            let mut from = known.resend_from.unwrap_or(known.span.end_index);
-            let has_entry = checksum(known.span.end_index) == known.span.last_checksum;
-            if known.continuity(&end, has_entry) == Continuity::Rewound {
-                let (name, bytes) = build_chunk(&log.entries, None);
-                self.0.put(&name.to_string(), bytes).await.unwrap();
-                (from, end.rewind) = (
-                    log.end(),
-                    Some(Rewind {
-                        round: request.round,
-                        start_index: log.start,
-                    }),
-                );
+            let has_entry = log.checksum_before(known.span.end_index) == known.span.last_checksum;
+            match known.continuity(&end, has_entry) {
+                Continuity::Continues => {}
+                Continuity::Rewound => {
+                    let (name, bytes) = build_chunk(&log.entries, None);
+                    self.0.put(&name.to_string(), bytes).await.unwrap();
+                    let (round, start_index) = (request.round, log.start);
+                    (from, rewind) = (log.end(), Some(Rewind { round, start_index }));
+                }
+                Continuity::Broken | Continuity::Waits => continue,
             }
-            for entry in log.part(from.max(log.chunked), log.end()) {
-                writer.push(entry.clone()).await;
-            }
+            let end = log.upload(from.max(log.chunked), &mut writer).await;
+            let end = ShardEnd { rewind, ..end };
             report.push((known.uid, Ok(end)));
         }
         assert!(writer.finish().await.is_empty());
@@ -127,9 +119,7 @@ impl Site {
     }
 
     fn log(&self) -> Vec<Entry> {
-        self.quiet.1.lock().unwrap().logs[&self.shard]
-            .entries
-            .clone()
+        self.quiet.log(self.shard, |it| it.entries.clone())
     }
 
     /// Returns the time of its point.
@@ -178,7 +168,7 @@ async fn a_deleted_tail_or_catalog_is_named_and_uploaded_again() {
     for folder in ["tails/", "catalogs/"] {
         let mut site = Site::new();
         site.append(3);
-        site.until(|it| it.is_checked).await;
+        site.until(|it| it.full_check.is_some()).await;
         let name = site.names(folder).remove(0);
         site.backend.remove(&name);
         let loss = site.until(|it| it.loss.is_some()).await.loss.unwrap();
@@ -194,15 +184,8 @@ async fn a_chunk_that_no_volume_has_is_reported_until_it_is_back_and_so_is_the_w
     site.append(3);
     let (name, bytes) = build_chunk(&site.log(), None);
     site.backend.insert(&name.to_string(), bytes.clone());
-    site.quiet
-        .1
-        .lock()
-        .unwrap()
-        .logs
-        .get_mut(&site.shard)
-        .unwrap()
-        .chunked = 3;
-    site.until(|it| it.is_checked).await;
+    site.quiet.log(site.shard, |it| it.chunked = 3);
+    site.until(|it| it.full_check.is_some()).await;
     site.backend.remove(&name.to_string());
     site.until(|it| it.loss.is_some()).await;
     for _ in 0..30 {
@@ -229,47 +212,6 @@ async fn checks_cost_at_most_three_listings_a_round() {
         + requests(anabranch_bucket::Operation::Get) / 12;
     // Each round lists the owners too.
     assert!(listings <= 300 * (3 + 1), "{listings}");
-}
-
-#[tokio::test]
-async fn after_a_forced_recovery_and_a_restart_no_point_mixes_two_histories() {
-    for has_early_chunk in [false, true] {
-        let mut site = Site::new();
-        site.append(2);
-        let (common, kept) = (site.round().await, site.log());
-        site.append(4);
-        let abandoned = site.round().await;
-        site.quiet
-            .1
-            .lock()
-            .unwrap()
-            .logs
-            .get_mut(&site.shard)
-            .unwrap()
-            .entries
-            .truncate(3);
-        if has_early_chunk {
-            site.append(1);
-            let (name, bytes) = build_chunk(&site.log(), None);
-            site.backend.insert(&name.to_string(), bytes);
-            let error = site.restored(None).await.unwrap_err();
-            assert!(error.to_string().contains("forced recovery"), "{error}");
-        }
-        // The log has passed its old end before the next operator asks.
-        site.append(5);
-        site.backup = Site::start(&site.quiet, &site.clock);
-        let now = site.round().await;
-        assert_eq!(
-            site.backup.status().borrow().newest_complete_point,
-            Some(now)
-        );
-        site.append(1);
-        site.round().await;
-        assert_eq!(site.restored(None).await.unwrap(), site.log());
-        assert_eq!(site.restored(Some(common)).await.unwrap(), kept);
-        let error = site.restored(Some(abandoned)).await.unwrap_err();
-        assert!(error.to_string().contains("forced recovery"), "{error}");
-    }
 }
 
 #[tokio::test]
@@ -319,14 +261,7 @@ async fn expired_chunks_go_a_window_later_with_their_overlaps_and_no_other() {
     site.backend
         .insert(&names[1].lost_marker(), bytes::Bytes::new());
     site.round().await;
-    site.quiet
-        .1
-        .lock()
-        .unwrap()
-        .logs
-        .get_mut(&site.shard)
-        .unwrap()
-        .start = 4;
+    site.quiet.log(site.shard, |it| it.start = 4);
     let all = site.names("shards/");
     for rounds in 1..=6 {
         site.round().await;
@@ -346,58 +281,17 @@ async fn expired_chunks_go_a_window_later_with_their_overlaps_and_no_other() {
 async fn a_rewind_takes_the_start_back_also_for_the_collector() {
     let mut site = Site::new();
     site.append(9);
-    site.quiet
-        .1
-        .lock()
-        .unwrap()
-        .logs
-        .get_mut(&site.shard)
-        .unwrap()
-        .start = 8;
+    site.quiet.log(site.shard, |it| it.start = 8);
     site.round().await;
-    {
-        let logs = &mut site.quiet.1.lock().unwrap().logs;
-        let log = logs.get_mut(&site.shard).unwrap();
-        log.entries.truncate(3);
-        log.start = 0;
-    }
+    site.quiet.log(site.shard, |it| {
+        it.entries.truncate(3);
+        it.start = 0;
+    });
+    // The internal shard waits for one point.
+    site.round().await;
     for _ in 0..7 {
         site.round().await;
         site.backup.collector().collect(true).await.unwrap();
         assert_eq!(site.restored(None).await.unwrap(), site.log());
     }
-}
-
-#[tokio::test]
-async fn a_chunk_of_another_history_fails_a_restore_until_it_is_set_aside() {
-    let mut site = Site::new();
-    // The tail with the replaced entry fills no gap, so the restore does not read it.
-    for count in [3, 2] {
-        site.append(count);
-        site.round().await;
-    }
-    let place = EntryPosition {
-        first_ordinal: 0,
-        time: site.clock.now(),
-        phase: ShardPhase::Open,
-        epoch: 0,
-    };
-    let position = Position {
-        index: 2,
-        term: 1,
-        ..Position::default()
-    };
-    let mut other = site.log()[..2].to_vec();
-    other.push(
-        EntryBuilder::membership(place, b"new")
-            .place_as_entry(site.shard, position)
-            .0,
-    );
-    let (name, bytes) = build_chunk(&other, None);
-    site.backend.insert(&name.to_string(), bytes);
-    let error = site.restored(None).await.unwrap_err().to_string();
-    assert!(error.contains(&name.lost_marker()), "{error}");
-    site.backend
-        .insert(&name.lost_marker(), bytes::Bytes::new());
-    assert_eq!(site.restored(None).await.unwrap(), site.log());
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anabranch_domain::Timestamp;
 use anabranch_domain::backup::BackupStatus;
 use prometheus::{Gauge, IntCounter, IntGauge, Registry};
 
@@ -10,6 +11,8 @@ pub struct BackupMetrics {
     last_complete_point: Gauge,
     failures: IntCounter,
     damaged: IntGauge,
+    last_check: Gauge,
+    unchecked: IntGauge,
     collection_failing: IntGauge,
 }
 
@@ -28,12 +31,23 @@ impl BackupMetrics {
                 "anabranch_backup_damaged",
                 "1 if the bucket is known to lack an object that the newest restore point needs",
             )?,
+            last_check: Gauge::new(
+                "anabranch_backup_last_check_timestamp_seconds",
+                "Time of the last search for lost objects that covered all shards; 0 if none is known",
+            )?,
+            unchecked: IntGauge::new(
+                "anabranch_backup_unchecked",
+                "1 before the first search for lost objects has ended, and while those searches fail or are overdue",
+            )?,
             collection_failing: IntGauge::new(
                 "anabranch_backup_collection_failing",
                 "1 if the last deletion of old objects from the bucket failed",
             )?,
         };
+        metrics.show(&BackupStatus::default());
         registry.register(Box::new(metrics.damaged.clone()))?;
+        registry.register(Box::new(metrics.last_check.clone()))?;
+        registry.register(Box::new(metrics.unchecked.clone()))?;
         registry.register(Box::new(metrics.collection_failing.clone()))?;
         registry.register(Box::new(metrics.last_complete_point.clone()))?;
         registry.register(Box::new(metrics.failures.clone()))?;
@@ -42,12 +56,23 @@ impl BackupMetrics {
 
     /// Call it with the status after each round.
     pub fn observe(&self, status: &BackupStatus) {
-        let millis = status.newest_complete_point.unwrap_or_default().as_millis();
-        let time = Duration::from_millis(millis);
-        self.last_complete_point.set(time.as_secs_f64());
+        self.show(status);
+        self.failures.inc_by(status.last_error.is_some().into());
+    }
+
+    /// Counts no round.
+    pub fn show(&self, status: &BackupStatus) {
+        let seconds = |time: Option<Timestamp>| {
+            Duration::from_millis(time.unwrap_or_default().as_millis()).as_secs_f64()
+        };
+        self.last_complete_point
+            .set(seconds(status.newest_complete_point));
+        self.last_check
+            .set(seconds(status.full_check.map(|it| it.time)));
         self.damaged.set(status.loss.is_some().into());
+        let is_unchecked = status.full_check.is_none() || status.check_problem().is_some();
+        self.unchecked.set(is_unchecked.into());
         self.collection_failing
             .set(status.collection_error.is_some().into());
-        self.failures.inc_by(status.last_error.is_some().into());
     }
 }

@@ -1,10 +1,11 @@
 //! The names and the format of owners, points, catalogs and deletions.
 //!
 //! ```text
-//! "ANBK" ‖ version u8 = 1 ‖ crc32c u32 (big-endian, of the object's name and the rest) ‖ JSON, compressed with zstd
+//! "ANBK" ‖ version u8 = 1 ‖ crc32c u32 (big-endian, of the object's name and the rest) ‖ JSON, compressed with zstd in one or more frames
 //! ```
 
 use std::io::Read as _;
+use std::ops::Range;
 
 use anabranch_bucket::{Bucket, Listed};
 use anabranch_domain::ShardUid;
@@ -16,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::BackupError;
+use crate::{BackupError, Claim};
 
 pub(crate) const OWNERS: &str = "owners/";
 pub(crate) const POINTS: &str = "points/";
@@ -24,6 +25,9 @@ pub(crate) const CATALOGS: &str = "catalogs/";
 pub(crate) const TAILS: &str = "tails/";
 pub(crate) const DELETIONS: &str = "deletions/";
 pub(crate) const HOLDS: &str = "holds/";
+
+/// The most names that one request lists.
+pub(crate) const PAGE_NAMES: usize = 1_000;
 
 const MAGIC: &[u8] = b"ANBK";
 const VERSION: u8 = 1;
@@ -64,15 +68,84 @@ pub(crate) fn round_of(name: &str) -> Option<(u32, u64)> {
     has_widths.then_some((generation.parse().ok()?, round.parse().ok()?))
 }
 
-/// The tails of `generation` from `round` on.
+pub(crate) fn tails_folder(generation: u32) -> String {
+    format!("{TAILS}{generation:010}/")
+}
+
+/// The tails of `rounds` of `generation`.
 pub(crate) async fn list_tails(
     bucket: &Bucket,
     generation: u32,
-    round: u64,
+    rounds: Range<u64>,
 ) -> Result<Vec<Listed>, BackupError> {
-    let folder = format!("{TAILS}{generation:010}/");
-    let after = format!("{folder}{round:012}");
-    Ok(bucket.list(&folder, Some(&after), usize::MAX).await?)
+    let folder = tails_folder(generation);
+    let [start, end] = [rounds.start, rounds.end].map(|round| format!("{folder}{round:012}"));
+    let mut tails: Vec<Listed> = Vec::new();
+    loop {
+        let after = tails.last().map_or(&start, |it| &it.name);
+        let mut page = bucket.list(&folder, Some(after), PAGE_NAMES).await?;
+        page.retain(|it| it.name < end);
+        let is_last = page.len() < PAGE_NAMES;
+        tails.extend(page);
+        if is_last {
+            tails.retain(|it| round_of(&it.name).is_some());
+            return Ok(tails);
+        }
+    }
+}
+
+/// The last object below `folder` that `parse` accepts. It returns a value, and the round with which the last part of the name begins.
+///
+/// Buckets list only forwards. So this skips more and more rounds until it is past the end, and then bisects.
+async fn find_last<T>(
+    bucket: &Bucket,
+    folder: &str,
+    parse: impl Fn(&str) -> Option<(T, u64)>,
+) -> Result<Option<T>, BackupError> {
+    const SKIP_MIN: u64 = PAGE_NAMES as u64;
+    // The last object so far, with its folder and its round.
+    let mut last: Option<(T, String, u64)> = None;
+    let (mut after, mut skip, mut is_bisecting) = (None, 0_u64, false);
+    loop {
+        let ahead = last.as_ref().filter(|_| skip >= SKIP_MIN);
+        let ahead =
+            ahead.map(|(_, own, round)| format!("{own}/{:012}", round.saturating_add(skip)));
+        let start = ahead.as_deref().or(after.as_deref());
+        let mut page = bucket.list(folder, start, PAGE_NAMES).await?;
+        let found = page.iter().rev().find_map(|it| {
+            let (value, round) = parse(&it.name)?;
+            Some((value, it.name.rsplit_once('/')?.0.to_owned(), round))
+        });
+        match found {
+            None if ahead.is_some() => {
+                (skip, is_bisecting) = (skip / 2, true);
+                continue;
+            }
+            None => {}
+            Some(found) => {
+                is_bisecting &= last.as_ref().is_some_and(|it| it.1 == found.1);
+                skip = if is_bisecting {
+                    skip / 2
+                } else {
+                    skip.max(SKIP_MIN).saturating_mul(2)
+                };
+                last = Some(found);
+            }
+        }
+        if page.len() < PAGE_NAMES {
+            return Ok(last.map(|it| it.0));
+        }
+        after = page.pop().map(|it| it.name);
+    }
+}
+
+/// The last round of `generation` that has left a tail.
+pub(crate) async fn last_tail_round(
+    bucket: &Bucket,
+    generation: u32,
+) -> Result<Option<u64>, BackupError> {
+    let parse = |name: &str| round_of(name).map(|(_, round)| (round, round));
+    find_last(bucket, &tails_folder(generation), parse).await
 }
 
 pub(crate) fn point_name(name: PointName) -> String {
@@ -85,8 +158,15 @@ fn checksum(name: &str, body: &[u8]) -> [u8; 4] {
 
 pub(crate) fn encode(name: &str, value: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(value).expect("only text keys");
-    let body = zstd::bulk::compress(&json, ZSTD_LEVEL).expect("compresses to memory");
-    let parts = [MAGIC, &[VERSION], &checksum(name, &body), &body];
+    with_header(name, &compress(&json))
+}
+
+pub(crate) fn compress(json: &[u8]) -> Vec<u8> {
+    zstd::bulk::compress(json, ZSTD_LEVEL).expect("compresses to memory")
+}
+
+pub(crate) fn with_header(name: &str, body: &[u8]) -> Bytes {
+    let parts = [MAGIC, &[VERSION], &checksum(name, body), body];
     parts.concat().into()
 }
 
@@ -145,6 +225,23 @@ pub async fn list_points_after(
     let mut points: Vec<_> = names.filter_map(PointName::parse).collect();
     points.sort();
     Ok(points)
+}
+
+/// The last of [`list_points`], with a few listings.
+pub async fn newest_point(bucket: &Bucket) -> Result<Option<PointName>, BackupError> {
+    find_last(bucket, POINTS, parse_point).await
+}
+
+pub(crate) async fn newest_point_of(
+    bucket: &Bucket,
+    claim: Claim,
+) -> Result<Option<PointName>, BackupError> {
+    find_last(bucket, &format!("{POINTS}{claim}/"), parse_point).await
+}
+
+fn parse_point(name: &str) -> Option<(PointName, u64)> {
+    let point = PointName::parse(name.strip_prefix(POINTS)?)?;
+    Some((point, point.round))
 }
 
 pub async fn read_point(bucket: &Bucket, name: PointName) -> Result<Point, BackupError> {

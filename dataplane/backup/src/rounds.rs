@@ -1,6 +1,6 @@
 //! Writes a restore point in each round. [`anabranch_domain::backup::RoundSpans`] has the order and its reasons.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,8 +9,9 @@ use anabranch_bucket::Bucket;
 use anabranch_domain::backup::{
     BackupStatus, Point, PointName, RoundSpans, StoredCatalog, TailRequest, deleted_shards,
 };
-use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{ShardUid, Timestamp, with_causes};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
+use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
+use anabranch_domain::{Timestamp, with_causes};
 use anabranch_process::Clock;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
@@ -19,8 +20,10 @@ use tracing::{error, info, warn};
 
 use crate::checker::Checker;
 use crate::collector::Collector;
+use crate::findings::Findings;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::owners::{self, Owner, Standing};
+use crate::point_encoder::PointEncoder;
 use crate::{
     BackupError, Claim, Installation, RecoveryKey, Resources, Secrets, inline_credentials,
 };
@@ -34,6 +37,10 @@ const EXPIRY_PAUSE_MAX: Duration = Duration::from_hours(24);
 
 /// A put has ended long before so many later ones have failed.
 const ATTEMPTED_MAX: usize = 256;
+/// How far a start looks back for an intact point.
+const EARLIER_ROUNDS_MAX: u64 = 360;
+/// A closed shard that seems unchanged is asked once in so many rounds: a wrong clock may have let its records expire.
+const CLOSED_SHARD_PAUSE: u64 = 360;
 
 #[derive(Clone, Debug)]
 pub struct BackupOptions {
@@ -57,22 +64,11 @@ pub struct Backup {
     status: watch::Sender<BackupStatus>,
     /// `None` until the claim is verified. Held during a round.
     progress: Mutex<Option<Progress>>,
-    between: std::sync::Mutex<Between>,
+    /// The last point of this process, with its catalog.
+    newest: std::sync::Mutex<Option<(Arc<Point>, Arc<Snapshot>)>>,
+    findings: std::sync::Mutex<Findings>,
     /// The round before which the collector may have deleted tails.
     collected: AtomicU64,
-}
-
-/// What rounds, checks and collections tell each other.
-#[derive(Default)]
-struct Between {
-    newest: Option<(Arc<Point>, Arc<Snapshot>)>,
-    /// For each shard, the first index that the bucket has lost.
-    resend_from: BTreeMap<ShardUid, u64>,
-    lacks_catalog: bool,
-    loss: Option<String>,
-    is_checked: bool,
-    check_error: Option<String>,
-    collection_error: Option<String>,
 }
 
 /// What a round knows of the earlier ones.
@@ -93,6 +89,11 @@ struct Progress {
     catalog: Option<Arc<Snapshot>>,
     /// The name and the content of the newest catalog object of this process.
     uploaded: Option<(String, Arc<Snapshot>, Resources)>,
+    encoder: PointEncoder,
+}
+
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Backup {
@@ -111,13 +112,21 @@ impl Backup {
             clock,
             status: watch::Sender::default(),
             progress: Mutex::default(),
-            between: std::sync::Mutex::default(),
+            newest: std::sync::Mutex::default(),
+            findings: std::sync::Mutex::default(),
             collected: AtomicU64::new(0),
         }
     }
 
-    fn between(&self) -> MutexGuard<'_, Between> {
-        self.between.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Keeps what the checks and collections of the last process have found, until those of this one have a result.
+    #[must_use]
+    pub fn after(self, status: &BackupStatus) -> Self {
+        *self.findings() = Findings::inherited(status, self.claim.generation);
+        self
+    }
+
+    fn findings(&self) -> MutexGuard<'_, Findings> {
+        lock(&self.findings)
     }
 
     /// Changes after each round.
@@ -161,22 +170,22 @@ impl Backup {
         let error = result.as_ref().err();
         let unreadable = self.installation.unreadable();
         self.status.send_modify(|status| {
-            let between = self.between();
+            let findings = self.findings();
             let vanished = error.filter(|it| matches!(it, BackupError::ClaimVanished { .. }));
             let loss = vanished
                 .map(ToString::to_string)
-                .or_else(|| between.loss.clone())
+                .or_else(|| findings.loss.clone())
                 .or(unreadable);
             match (&status.loss, &loss) {
                 (None, Some(loss)) => error!(loss, "the backup is damaged"),
                 (Some(_), None) => info!("the backup is intact again"),
                 _ => {}
             }
-            (status.loss, status.is_checked) = (loss, between.is_checked);
-            status.check_error.clone_from(&between.check_error);
+            (status.loss, status.full_check) = (loss, findings.full_check);
+            status.check_error.clone_from(&findings.check_error);
             status
                 .collection_error
-                .clone_from(&between.collection_error);
+                .clone_from(&findings.collection_error);
             let text = error.map(|error| with_causes(error));
             match (&status.last_error, &text) {
                 (None, Some(error)) => warn!(error, "backup failed, retrying"),
@@ -185,9 +194,17 @@ impl Backup {
             }
             status.last_error = text;
             status.is_superseded |= error.is_some_and(BackupError::is_final);
-            if let Some(point) = progress.as_ref().and_then(|it| it.point.as_ref()) {
+            if let Some(Progress {
+                point: Some(point),
+                catalog,
+                ..
+            }) = &*progress
+            {
                 status.newest_point = Some(point.name.time);
                 status.newest_complete_point = point.complete_at;
+                if let Some(catalog) = catalog.as_ref().filter(|_| point.behind.is_empty()) {
+                    status.newest_stream = catalog.streams.values().map(|it| it.created).max();
+                }
             }
         });
         result
@@ -227,9 +244,14 @@ impl Backup {
         if self.installation.last_round().is_none() {
             return Ok(false);
         }
+        let inherited = PointName {
+            claim: self.claim,
+            round: progress.inherited_round,
+            time: Timestamp::EPOCH,
+        };
         let newest = progress.point.as_ref().map(|point| point.name);
-        let mut later =
-            objects::list_points_after(&self.bucket, newest.max(progress.arrived)).await?;
+        let after = newest.max(progress.arrived).max(Some(inherited));
+        let mut later = objects::list_points_after(&self.bucket, after).await?;
         later.retain(|it| it.claim == self.claim && it.round > progress.inherited_round);
         let has_twin = later.iter().any(|it| !progress.attempted.contains(it));
         if !has_twin {
@@ -255,13 +277,10 @@ impl Backup {
             has_history: self.claim.generation > 1,
             ..Progress::default()
         };
-        let points = objects::list_points(&self.bucket).await?;
-        let newest = points.into_iter().rfind(|it| it.claim == self.claim);
+        let newest = objects::newest_point_of(&self.bucket, self.claim).await?;
         // Failed rounds have left tails. Those of later rounds must sort after them.
-        let after = newest.map_or(0, |it| it.round);
-        let tails = objects::list_tails(&self.bucket, self.claim.generation, after).await?;
-        let rounds = tails.iter().filter_map(|it| objects::round_of(&it.name));
-        progress.round = rounds.fold(progress.round, |last, (_, round)| last.max(round));
+        let of_tails = objects::last_tail_round(&self.bucket, self.claim.generation).await?;
+        progress.round = progress.round.max(of_tails.unwrap_or(0));
         let Some(newest) = newest else {
             return Ok(progress);
         };
@@ -270,24 +289,42 @@ impl Backup {
             return Err(BackupError::Outdated { url });
         }
         progress.round = progress.round.max(newest.round);
-        let reading = async {
-            let point = objects::read_point(&self.bucket, newest).await?;
-            let object: CatalogObject = objects::read(&self.bucket, &point.catalog).await?;
-            let catalog = Arc::new(object.snapshot(&point.catalog)?);
-            Ok::<_, BackupError>((point, catalog))
+        // Without its spans, the next round uploads everything that no chunk has.
+        progress.has_history = true;
+        let Some(point) = self.read_last_intact(newest).await? else {
+            return Ok(progress);
         };
-        match reading.await {
-            Ok((point, catalog)) => {
-                (progress.point, progress.catalog) = (Some(Arc::new(point)), Some(catalog));
-            }
-            // The next round uploads everything that no chunk has.
-            Err(error) if error.is_loss() => {
-                warn!(%error, "the newest restore point is unusable");
-                progress.has_history = true;
-            }
+        let read = objects::read::<CatalogObject>(&self.bucket, &point.catalog).await;
+        match read.and_then(|object| object.snapshot(&point.catalog)) {
+            Ok(catalog) => progress.catalog = Some(Arc::new(catalog)),
+            Err(error) if error.is_loss() => warn!(%error, "the newest restore point is unusable"),
             Err(error) => return Err(error),
         }
+        progress.has_history = self.claim.generation > 1 || point.name != newest;
+        progress.point = Some(Arc::new(point));
         Ok(progress)
+    }
+
+    /// `newest`, or a point shortly before it. Only their spans show that a log has lost entries.
+    async fn read_last_intact(&self, newest: PointName) -> Result<Option<Point>, BackupError> {
+        let mut names = vec![newest];
+        while let Some(name) = names.pop() {
+            match objects::read_point(&self.bucket, name).await {
+                Err(error) if error.is_loss() => warn!(%error, "a restore point is unusable"),
+                read => return read.map(Some),
+            }
+            if name == newest {
+                let round = newest.round.saturating_sub(EARLIER_ROUNDS_MAX);
+                let after = PointName {
+                    round,
+                    time: Timestamp::EPOCH,
+                    ..newest
+                };
+                names = objects::list_points_after(&self.bucket, Some(after)).await?;
+                names.retain(|it| *it < newest);
+            }
+        }
+        Ok(None)
     }
 
     async fn round(&self, progress: &mut Progress) -> Result<(), BackupError> {
@@ -295,7 +332,7 @@ impl Backup {
         let (claim, round, time) = (self.claim, progress.round, self.clock.now());
         let previous = progress.point.as_ref();
         let last_complete = previous.and_then(|point| point.complete_at);
-        let mut spans = RoundSpans::after(previous.map(|it| it.shards.clone()).unwrap_or_default());
+        let mut spans = RoundSpans::after(previous.map(|it| &**it));
 
         let earlier = self.installation.snapshot();
         self.upload(&earlier, true, round, &mut spans).await;
@@ -305,7 +342,7 @@ impl Backup {
         self.upload(&catalog, false, round, &mut spans).await;
 
         let catalog_name = self.upload_catalog(progress, &catalog, resources).await?;
-        if let Some(before) = &progress.catalog {
+        if let Some(before) = (progress.catalog.as_ref()).filter(|it| !Arc::ptr_eq(it, &catalog)) {
             self.record_deletions(before, &catalog, round, time).await?;
         }
         let (shards, behind, reason) = spans.finish(&catalog);
@@ -316,13 +353,13 @@ impl Backup {
         {
             return Err(BackupError::Incomplete(reason.clone()));
         }
-        let point = Point {
+        let point = Arc::new(Point {
             name: PointName { claim, round, time },
             catalog: catalog_name,
             shards,
             complete_at: behind.is_empty().then_some(time).or(last_complete),
             behind,
-        };
+        });
         let stored = self.installation.before_point(round).await;
         stored.map_err(BackupError::Installation)?;
         let name = objects::point_name(point.name);
@@ -330,10 +367,15 @@ impl Backup {
             progress.attempted.pop_front();
         }
         progress.attempted.push_back(point.name);
-        objects::write(&self.bucket, &name, point.clone()).await?;
+        let (mut encoder, encoded) = (std::mem::take(&mut progress.encoder), Arc::clone(&point));
+        let bytes;
+        (bytes, progress.encoder) = self
+            .bucket
+            .compute(move || (encoder.encode(&encoded), encoder))
+            .await;
+        self.bucket.put(&name, bytes).await?;
         progress.attempted.clear();
-        let point = Arc::new(point);
-        self.between().newest = Some((Arc::clone(&point), Arc::clone(&catalog)));
+        *lock(&self.newest) = Some((Arc::clone(&point), Arc::clone(&catalog)));
         (progress.point, progress.catalog) = (Some(point), Some(catalog));
         reason.map_or(Ok(()), |reason| Err(BackupError::Incomplete(reason)))
     }
@@ -347,14 +389,23 @@ impl Backup {
         spans: &mut RoundSpans,
     ) {
         let streams = catalog.streams.values().map(|stream| &**stream);
-        let mut shards = spans.wanted(streams.filter(|it| it.name.is_internal() == is_internal));
-        {
+        let streams = streams.filter(|it| it.name.is_internal() == is_internal);
+        let last = lock(&self.newest).clone();
+        let last = last.filter(|_| self.installation.are_closed_logs_final());
+        let now = self.clock.now();
+        let shards = {
             // If this round fails, the next check asks again.
-            let lost = &mut self.between().resend_from;
+            let lost = &mut self.findings().resend_from;
+            let mut shards = spans.wanted(streams, |stream, shard| {
+                let is_unchanged =
+                    |(point, _): &(Arc<Point>, _)| is_unchanged(point, (stream, shard), round, now);
+                last.as_ref().is_some_and(is_unchanged) && !lost.contains_key(&shard.uid)
+            });
             for shard in &mut shards {
                 shard.resend_from = lost.remove(&shard.uid);
             }
-        }
+            shards
+        };
         if !shards.is_empty() {
             let request = TailRequest {
                 generation: self.claim.generation,
@@ -372,11 +423,13 @@ impl Backup {
         catalog: &Arc<Snapshot>,
         resources: Resources,
     ) -> Result<String, BackupError> {
-        if std::mem::take(&mut self.between().lacks_catalog) {
+        if std::mem::take(&mut self.findings().lacks_catalog) {
             progress.uploaded = None;
         }
         if let Some((name, uploaded, same)) = &progress.uploaded
-            && uploaded.version == catalog.version
+            // In a cluster, each status of a stream gives a new version.
+            && (uploaded.version == catalog.version
+                || (uploaded.streams == catalog.streams && uploaded.account == catalog.account))
             && *same == resources
         {
             return Ok(name.clone());
@@ -430,31 +483,16 @@ impl Backup {
         }
     }
 
-    /// Checks the newest point if that is due. The next round repairs what it can, and reports the rest.
+    /// Checks the newest point if that is due.
     pub(crate) async fn check(&self, checker: &mut Checker) {
-        let Some((point, catalog)) = self.between().newest.clone() else {
+        let Some((point, catalog)) = lock(&self.newest).clone() else {
             return;
         };
         let collected = || self.collected.load(Ordering::Relaxed);
-        let outcome = checker
-            .check(&self.bucket, (&point, &catalog), &collected)
-            .await;
-        let mut between = self.between();
-        match outcome {
-            Ok(None) => {}
-            Ok(Some(found)) => {
-                let gaps = found.gaps.iter().map(|it| (it.shard, it.indexes.start));
-                if !found.gaps.is_empty() {
-                    between.resend_from = gaps.collect();
-                }
-                between.lacks_catalog |= found.lacks_catalog;
-                (between.loss, between.check_error, between.is_checked) = (found.loss, None, true);
-            }
-            Err(error) => {
-                let error = with_causes(&error);
-                warn!(error, "failed to check the backup, retrying later");
-                between.check_error = Some(error);
-            }
+        let interval = self.options.interval;
+        let checking = checker.check(&self.bucket, (&point, &catalog), interval, &collected);
+        if let Some(checked) = checking.await {
+            checker.report(checked, &mut self.findings());
         }
     }
 
@@ -478,7 +516,7 @@ impl Backup {
             drop(status.wait_for(is_healthy).await);
             let with_expiry = Instant::now() >= expiry_due;
             let collected = self.collector().collect(with_expiry).await;
-            self.between().collection_error = collected.as_ref().err().map(|it| with_causes(it));
+            self.findings().collection_error = collected.as_ref().err().map(|it| with_causes(it));
             match collected {
                 Ok(()) if with_expiry => expiry_due = Instant::now() + window.min(EXPIRY_PAUSE_MAX),
                 Ok(()) => {}
@@ -493,4 +531,18 @@ impl Backup {
             sleep(pause).await;
         }
     }
+}
+
+/// Whether `last` has the end of a closed shard, and expiry has not reached the shard.
+fn is_unchanged(
+    last: &Point,
+    (stream, shard): (&Stream, &Shard),
+    round: u64,
+    now: Timestamp,
+) -> bool {
+    let pause = u128::from(CLOSED_SHARD_PAUSE);
+    last.shards.get(&shard.uid).is_some_and(|it| it.is_closed)
+        && !last.behind.contains(&shard.uid)
+        && shard.created > trim_horizon(now, stream.retention_hours).plus(CLOCK_SKEW_MAX)
+        && shard.uid.to_bits() % pause != u128::from(round) % pause
 }

@@ -1,23 +1,26 @@
 //! Finds the objects that have the entries of a restore point, from the listings of chunks and the footers of tails.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use anabranch_bucket::{Bucket, Listed};
+use anabranch_bucket::{Block, Bucket, CHUNKS_PAGE, Listed};
 use anabranch_domain::ShardUid;
 use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::ChunkName;
 use futures_util::future::join_all;
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use futures_util::stream::{self, StreamExt as _};
 
-use crate::objects::{TAILS, round_of};
-use crate::{BackupError, CONCURRENT_REQUESTS, rewinds};
+pub(crate) use crate::chunk_listing::Depth;
+use crate::chunk_listing::{self, ListedChunks};
+use crate::objects::{PAGE_NAMES, list_tails, round_of};
+use crate::rewinds::{Chain, Piece};
+use crate::{BackupError, CONCURRENT_REQUESTS};
 
-/// Chunks in one listing, which needs one name more.
-pub(crate) const PAGE: usize = 999;
 /// So many reads cost as much as one listing.
 const READS_PER_LISTING: u64 = 12;
+/// Tails are listed backwards, as far as a point needs them: first so many rounds, and then twice as many each time.
+const FIRST_ROUNDS: u64 = 512;
 
 /// Entries of a point that no object has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,18 +56,12 @@ pub struct Survey {
     pub gaps: Vec<Gap>,
     /// Why tails that may fill the gaps are unusable.
     pub damage: Vec<String>,
-    /// For each of those shards, the chunk that tails continue.
-    pub(crate) last_chunks: HashMap<ShardUid, ChunkName>,
+    /// Chunks that have other entries than the point. Their shards count as gaps.
+    pub foreign: Vec<ChunkName>,
+    /// For each tail, the entries that are not known to be those of the point.
+    pub(crate) unused: HashMap<String, HashMap<ShardUid, Coverage>>,
     /// What the survey has cost.
     pub(crate) listings: u64,
-}
-
-/// How much of a long history a survey lists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Depth {
-    /// The first and the last chunks, so that the time does not grow with the history.
-    Ends,
-    All,
 }
 
 impl Survey {
@@ -89,74 +86,132 @@ impl Survey {
     }
 
     async fn once(bucket: &Bucket, point: &Point, depth: Depth) -> Result<Self, BackupError> {
-        let listings: Vec<_> = (point.shards.iter())
-            .map(|(shard, end)| coverage(bucket, *shard, end.start_index..end.end_index, depth))
-            .collect();
-        let listings = stream::iter(listings).buffer_unordered(CONCURRENT_REQUESTS);
-        let listed: Vec<_> = listings.try_collect().await?;
-        let wanted =
-            |shard: &ShardUid| point.shards[shard].start_index..point.shards[shard].end_index;
-        let mut survey = Self::default();
+        let shards: Vec<_> = chunk_listing::wanted(point.shards.iter()).collect();
+        let (listed, listings) = chunk_listing::list_all(bucket, &shards, depth).await?;
+        let mut survey = Self {
+            listings,
+            ..Self::default()
+        };
+        let mut chains = BTreeMap::new();
         for ListedChunks {
             shard,
             coverage,
             last,
-            listings,
         } in listed
         {
-            survey.listings += listings;
-            if coverage.first_gap(wanted(&shard)).is_some() {
-                survey.chunked.insert(shard, coverage);
-                survey.last_chunks.extend(last.map(|it| (shard, it)));
+            let chain = Chain::new(&point.shards[&shard], coverage, last);
+            if !chain.is_complete() {
+                survey.chunked.insert(shard, chain.chunked.clone());
             }
+            chains.insert(shard, chain);
         }
-        let mut incomplete = survey.chunked.clone();
-        let folder = format!("{TAILS}{:010}/", point.name.claim.generation);
-        let mut tails = bucket.list_all(&folder).await?;
-        survey.listings += (tails.len() / PAGE) as u64 + 1;
-        tails.retain(|it| round_of(&it.name).is_some_and(|(_, round)| round <= point.name.round));
+        let mut search = Search {
+            open: survey.chunked.keys().copied().collect(),
+            chains,
+            tails: Vec::new(),
+            used: BTreeSet::new(),
+        };
+        let (mut end, mut rounds) = (point.name.round + 1, FIRST_ROUNDS);
+        while end > 0 && !search.open.is_empty() {
+            let start = end.saturating_sub(rounds);
+            let tails = list_tails(bucket, point.name.claim.generation, start..end).await?;
+            survey.listings += (tails.len() / PAGE_NAMES) as u64 + 1;
+            survey.add_tails(bucket, &tails, &mut search).await?;
+            (end, rounds) = (start, rounds.saturating_mul(2));
+        }
+        survey.take_tails(&search);
+        survey.check_last_chunks(bucket, point, &search).await?;
+        Ok(survey)
+    }
+
+    /// Offers `tails` to the chains, the newest first.
+    async fn add_tails(
+        &mut self,
+        bucket: &Bucket,
+        tails: &[Listed],
+        search: &mut Search<'_>,
+    ) -> Result<(), BackupError> {
         for tails in tails.rchunks(CONCURRENT_REQUESTS) {
-            if incomplete.is_empty() {
+            if search.open.is_empty() {
                 break;
             }
             let footers = join_all(tails.iter().map(|it| bucket.footer(&it.name, it.bytes))).await;
-            survey.listings += (tails.len() as u64).div_ceil(READS_PER_LISTING);
+            self.listings += (tails.len() as u64).div_ceil(READS_PER_LISTING);
             for (tail, footer) in tails.iter().zip(footers).rev() {
-                let round = round_of(&tail.name).map_or(0, |(_, round)| round);
-                let footer = match footer.map_err(BackupError::from) {
-                    Err(error) if error.is_loss() => {
-                        survey.damage.push(error.to_string());
-                        continue;
-                    }
-                    footer => footer?,
-                };
-                let mut is_needed = false;
-                for block in &footer.blocks {
-                    if let Some(coverage) = incomplete.get_mut(&block.shard)
-                        && !rewinds::is_abandoned(&point.shards[&block.shard], round)
-                    {
-                        let all = wanted(&block.shard);
-                        let part = block.first_index.max(all.start)..block.end_index.min(all.end);
-                        is_needed |= coverage.first_gap(part.clone()).is_some();
-                        coverage.add(part);
-                    }
+                match footer.map_err(BackupError::from) {
+                    Err(error) if error.is_loss() => self.damage.push(error.to_string()),
+                    footer => search.offer(tail, &footer?.blocks),
                 }
-                survey.tails.extend(is_needed.then(|| tail.clone()));
             }
-            incomplete.retain(|shard, coverage| coverage.first_gap(wanted(shard)).is_some());
         }
-        survey.tails.reverse();
-        for (shard, coverage) in incomplete {
-            let gap = coverage.first_gap(wanted(&shard));
-            survey
-                .gaps
-                .extend(gap.map(|indexes| Gap { shard, indexes }));
+        Ok(())
+    }
+
+    fn take_tails(&mut self, search: &Search<'_>) {
+        let mut used = search.used.clone();
+        for (&shard, chain) in &search.chains {
+            for (Piece { tail, block, .. }, is_used) in chain.spare() {
+                if is_used {
+                    used.insert(*tail);
+                } else {
+                    let unused = self.unused.entry(search.tails[*tail].name.clone());
+                    let unused = unused.or_default().entry(shard).or_default();
+                    unused.add(block.first_index..block.end_index);
+                }
+            }
+            let gap = chain.gap().map(|indexes| Gap { shard, indexes });
+            self.gaps.extend(gap);
         }
-        Ok(survey)
+        self.tails = used
+            .iter()
+            .rev()
+            .map(|it| search.tails[*it].clone())
+            .collect();
+    }
+
+    async fn check_last_chunks(
+        &mut self,
+        bucket: &Bucket,
+        point: &Point,
+        search: &Search<'_>,
+    ) -> Result<(), BackupError> {
+        let mut checks = Vec::new();
+        for chain in search.chains.values() {
+            checks.push(chain.foreign_chunk(bucket, &search.tails));
+        }
+        let checks = stream::iter(checks).buffered(CONCURRENT_REQUESTS);
+        let results: Vec<_> = checks.collect().await;
+        for (&shard, result) in search.chains.keys().zip(results) {
+            match result.map_err(BackupError::from) {
+                Ok(None) => continue,
+                Ok(Some(chunk)) => self.foreign.push(chunk),
+                Err(error) if error.is_loss() => self.damage.push(error.to_string()),
+                Err(error) => return Err(error),
+            }
+            if self.gaps.iter().all(|it| it.shard != shard) {
+                let span = &point.shards[&shard];
+                let first = search.chains[&shard].last_chunks[0].first_index;
+                let indexes = first.max(span.start_index)..span.end_index;
+                self.gaps.push(Gap { shard, indexes });
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a chunk has other entries than the point.
+    pub(crate) fn check_history(&self) -> Result<(), BackupError> {
+        let Some(chunk) = self.foreign.first() else {
+            return Ok(());
+        };
+        Err(BackupError::Incomplete(format!(
+            "the object {chunk} has other entries than the restore point, because the log has lost those in a forced recovery or a \
+             rollback of volumes, and has continued. Only points from before the lost entries, or from after the loss, fit it"
+        )))
     }
 
     /// Fails if there is a gap.
     pub fn check(&self, catalog: &Snapshot) -> Result<(), BackupError> {
+        self.check_history()?;
         let Some(gap) = self.gaps.first() else {
             return Ok(());
         };
@@ -168,64 +223,31 @@ impl Survey {
     }
 }
 
-pub(crate) struct ListedChunks {
-    shard: ShardUid,
-    pub coverage: Coverage,
-    last: Option<ChunkName>,
-    pub listings: u64,
+/// The state of a survey while it reads the footers of tails.
+struct Search<'a> {
+    chains: BTreeMap<ShardUid, Chain<'a>>,
+    /// The shards whose chains are incomplete.
+    open: BTreeSet<ShardUid>,
+    /// The newest first.
+    tails: Vec<Listed>,
+    /// Positions in `tails`.
+    used: BTreeSet<usize>,
 }
 
-pub(crate) async fn coverage(
-    bucket: &Bucket,
-    shard: ShardUid,
-    wanted: Range<u64>,
-    depth: Depth,
-) -> Result<ListedChunks, BackupError> {
-    let (mut coverage, mut from) = (Coverage::default(), wanted.start);
-    let (mut last, mut listings) = (None, 0);
-    while from < wanted.end {
-        let page = bucket.chunks(shard, from, PAGE).await?;
-        (last, listings) = (page.last().copied().or(last), listings + 1);
-        for chunk in &page {
-            coverage.add(chunk.first_index..chunk.end_index);
-        }
-        let Some(last) = page.get(PAGE - 1) else {
-            break;
-        };
-        let is_first_page = from == wanted.start;
-        from = last.end_index;
-        if depth == Depth::Ends && is_first_page {
-            let near_end = chunk_near_end(bucket, shard, from..wanted.end).await?;
-            coverage.add(from..near_end);
-            // About so many find the end.
-            (from, listings) = (near_end, listings + 3);
+impl Search<'_> {
+    fn offer(&mut self, listed: &Listed, blocks: &[Block]) {
+        let round = round_of(&listed.name).map_or(0, |(_, round)| round);
+        let tail = self.tails.len();
+        self.tails.push(listed.clone());
+        for &block in blocks.iter().rev() {
+            if let Some(chain) = self.chains.get_mut(&block.shard) {
+                self.used.extend(chain.offer(Piece { tail, round, block }));
+                if chain.is_complete() {
+                    self.open.remove(&block.shard);
+                }
+            }
         }
     }
-    Ok(ListedChunks {
-        shard,
-        coverage,
-        last,
-        listings,
-    })
-}
-
-/// The first index of one of the last chunks in `indexes`, or their start.
-async fn chunk_near_end(
-    bucket: &Bucket,
-    shard: ShardUid,
-    indexes: Range<u64>,
-) -> Result<u64, BackupError> {
-    let mut distance = 1_024_u64;
-    while indexes.end.saturating_sub(distance) > indexes.start {
-        let found = bucket.chunks(shard, indexes.end - distance, 1).await?;
-        if let Some(chunk) = found.first() {
-            return Ok(chunk
-                .first_index
-                .clamp(indexes.start, indexes.end - distance));
-        }
-        distance = distance.saturating_mul(8);
-    }
-    Ok(indexes.start)
 }
 
 /// The chunks with entries in `indexes`.
@@ -236,8 +258,10 @@ pub(crate) async fn list_chunks(
 ) -> Result<Vec<ChunkName>, BackupError> {
     let (mut chunks, mut from) = (Vec::new(), indexes.start);
     while from < indexes.end {
-        let page = bucket.chunks(shard, from, PAGE).await?;
-        from = page.get(PAGE - 1).map_or(u64::MAX, |last| last.end_index);
+        let page = bucket.chunks(shard, from, CHUNKS_PAGE).await?;
+        from = page
+            .get(CHUNKS_PAGE - 1)
+            .map_or(u64::MAX, |last| last.end_index);
         chunks.extend(page.into_iter().filter(|it| it.first_index < indexes.end));
     }
     Ok(chunks)

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
-use anabranch_domain::backup::BackupStatus;
+use anabranch_domain::backup::{BackupStatus, point_age_max};
 use serde::{Deserialize, Serialize};
 
-/// A backup is behind after this time, or after [`ROUNDS_MAX`] intervals if they are longer.
-const AGE_MAX: Duration = Duration::from_mins(1);
-const ROUNDS_MAX: u32 = 3;
+/// A time may be so far ahead of the reader's clock.
+const AHEAD_MAX: Duration = Duration::from_mins(1);
 /// How long the status names what a restore has not brought back.
 const PARTIAL_RESTORE_SHOWN: Duration = Duration::from_hours(24);
 
@@ -19,6 +18,8 @@ pub struct BackupReport {
     pub status: BackupStatus,
     pub interval_seconds: u64,
     pub partial_restore: Option<PartialRestore>,
+    /// Why the restore that the settings ask for cannot start.
+    pub refused_restore: Option<String>,
 }
 
 /// What the restore of a cluster has not brought back.
@@ -30,9 +31,12 @@ pub struct PartialRestore {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupState {
+    /// The newest complete point is recent, and the checks have missed none of its objects.
     Current,
-    /// The first round has not ended.
+    /// The first round, or the first check, has not ended.
     Starting,
+    /// With the cause: the checks fail, or the age of the point is unknown.
+    Unknown(String),
     /// With the cause.
     Behind(String),
     /// The bucket has lost this of the newest point.
@@ -46,6 +50,7 @@ impl BackupReport {
             status,
             interval_seconds,
             partial_restore: None,
+            refused_restore: None,
         }
     }
 
@@ -56,15 +61,27 @@ impl BackupReport {
         Some(recent.missing.join("; "))
     }
 
-    /// The age of the newest complete point.
+    /// The age of the newest complete point, if that is known.
     pub fn age(&self, now: Timestamp) -> Option<Duration> {
-        let newest = self.status.newest_complete_point?.as_millis();
-        Some(Duration::from_millis(
-            now.as_millis().saturating_sub(newest),
-        ))
+        age(self.status.newest_complete_point?, now)
+    }
+
+    /// The time since all shards were last checked for lost objects.
+    pub fn check_age(&self, now: Timestamp) -> Option<Duration> {
+        age(self.status.full_check?.time, now)
+    }
+
+    /// Whether the newest complete point has the stream that was created at `created`. Another clock may have given that time.
+    pub fn has_stream(&self, created: Timestamp, now: Timestamp) -> bool {
+        let is_before = Some(created) <= self.status.newest_complete_point;
+        Some(created) <= self.status.newest_stream && (is_before || age(created, now).is_none())
     }
 
     pub fn state(&self, now: Timestamp) -> BackupState {
+        if let Some(cause) = &self.refused_restore {
+            let causes = [Some(cause.as_str()), self.status.last_error.as_deref()];
+            return BackupState::Behind(Vec::from_iter(causes.into_iter().flatten()).join("; "));
+        }
         if let Some(loss) = self
             .status
             .loss
@@ -73,21 +90,104 @@ impl BackupReport {
         {
             return BackupState::Damaged(loss.clone());
         }
-        let rounds = Duration::from_secs(self.interval_seconds).saturating_mul(ROUNDS_MAX);
-        match (self.age(now), &self.status.last_error) {
-            (Some(age), _) if age <= AGE_MAX.max(rounds) && !self.status.is_superseded => {
-                BackupState::Current
+        let status = &self.status;
+        let age_max = point_age_max(Duration::from_secs(self.interval_seconds));
+        match (
+            self.age(now),
+            &status.last_error,
+            status.newest_complete_point,
+        ) {
+            (Some(age), ..) if age <= age_max && !status.is_superseded => {
+                match (status.check_problem(), status.full_check) {
+                    (Some(cause), _) => {
+                        BackupState::Unknown(format!("it is not checked for lost objects: {cause}"))
+                    }
+                    (None, Some(_)) => BackupState::Current,
+                    (None, None) => BackupState::Starting,
+                }
             }
-            (_, Some(error)) => BackupState::Behind(error.clone()),
-            (Some(_), None) => BackupState::Behind("no round has ended since then".to_owned()),
-            (None, None) => BackupState::Starting,
+            (_, Some(error), _) => BackupState::Behind(error.clone()),
+            (Some(_), None, _) => {
+                BackupState::Behind("no round has ended since then, or a clock is wrong".to_owned())
+            }
+            (None, None, Some(_)) => BackupState::Unknown(format!(
+                "the newest restore point is more than {} s in the future, so a clock is wrong",
+                AHEAD_MAX.as_secs()
+            )),
+            (None, None, None) => BackupState::Starting,
         }
     }
 }
 
+/// `None` if `time` is in the future.
+fn age(time: Timestamp, now: Timestamp) -> Option<Duration> {
+    (time <= now.plus(AHEAD_MAX)).then(|| now.saturating_since(time))
+}
+
 #[cfg(test)]
 mod tests {
+    use anabranch_domain::backup::FullCheck;
+
     use super::*;
+
+    const HOUR: u64 = 3_600;
+
+    fn check_at(seconds: u64) -> FullCheck {
+        FullCheck::new(Timestamp::from_secs(seconds), 6, Duration::from_secs(10))
+    }
+
+    /// With a complete point at `point`, and a full check at `check`.
+    fn report(point: u64, check: Option<u64>) -> BackupReport {
+        let point = Some(Timestamp::from_secs(point));
+        let status = BackupStatus {
+            newest_point: point,
+            newest_complete_point: point,
+            full_check: check.map(check_at),
+            ..BackupStatus::default()
+        };
+        BackupReport::new(status, Duration::from_secs(10))
+    }
+
+    fn is_unknown(state: &BackupState, part: &str) -> bool {
+        matches!(state, BackupState::Unknown(cause) if cause.contains(part))
+    }
+
+    #[test]
+    fn a_recent_point_is_current_only_while_checks_succeed() {
+        let now = Timestamp::from_secs(5 * HOUR);
+        let state = |check| report(5 * HOUR, check).state(now);
+        assert_eq!(state(None), BackupState::Starting);
+        assert_eq!(state(Some(4 * HOUR)), BackupState::Current);
+        assert!(is_unknown(&state(Some(3 * HOUR)), "overdue"));
+        for check in [None, Some(5 * HOUR)] {
+            let mut failing = report(5 * HOUR, check);
+            failing.status.check_error = Some("denied".to_owned());
+            assert!(is_unknown(&failing.state(now), "denied"));
+        }
+    }
+
+    #[test]
+    fn a_point_in_the_future_has_no_age() {
+        let report = report(5 * HOUR, Some(5 * HOUR));
+        let (close, early) = (
+            Timestamp::from_secs(5 * HOUR - 60),
+            Timestamp::from_secs(HOUR),
+        );
+        assert_eq!(report.state(close), BackupState::Current);
+        assert!(is_unknown(&report.state(early), "clock"));
+        assert_eq!((report.age(early), report.check_age(early)), (None, None));
+    }
+
+    #[test]
+    fn a_new_stream_waits_for_its_point_whatever_clock_has_created_it() {
+        let (mut report, now) = (report(5 * HOUR, None), Timestamp::from_secs(5 * HOUR + 5));
+        for created in [HOUR, 5 * HOUR - 1, 9 * HOUR] {
+            report.status.newest_stream = Some(Timestamp::from_secs(created));
+            assert!(report.has_stream(Timestamp::from_secs(created), now));
+            assert!(!report.has_stream(Timestamp::from_secs(created + 1), now));
+        }
+        assert!(!report.has_stream(now, now));
+    }
 
     #[test]
     fn a_report_that_is_not_renewed_falls_behind() {
@@ -95,6 +195,7 @@ mod tests {
             let status = BackupStatus {
                 newest_complete_point: point.map(Timestamp::from_secs),
                 last_error: error.map(str::to_owned),
+                full_check: point.map(check_at),
                 ..BackupStatus::default()
             };
             let report = BackupReport::new(status, Duration::from_secs(interval));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anabranch_backup::{
-    BackupError, Survey, list_points, list_points_after, owners, read_point, restore,
+    BackupError, Survey, list_points, list_points_after, newest_point, owners, read_point, restore,
 };
 use anabranch_bucket::{Bucket, ConnectionArgs};
 use anabranch_client::command::{
@@ -14,14 +14,18 @@ use anabranch_client::rfc3339;
 use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{Point, PointName};
 use anabranch_process::{Clock as _, SystemClock};
-use anyhow::Context as _;
+use anyhow::bail;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::standalone::backup::BackupSettings;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Keeps a deadline from overflowing.
+const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
+/// A point may be so far ahead of this clock.
+const AHEAD_MAX: Duration = Duration::from_mins(1);
 
 /// Check the continuous backup in a bucket
 ///
@@ -36,7 +40,7 @@ pub(super) struct BackupArgs {
 enum Command {
     /// Show the owner of the prefix, and the oldest and the newest restore point
     ///
-    /// Exits with 3 if the newest point is partial or too old, or if objects that it needs are missing.
+    /// Exits with 3 if the newest point is partial, too old or in the future, or if objects that it needs are missing.
     Status {
         /// The age at which the newest point is too old
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
@@ -44,7 +48,7 @@ enum Command {
         #[command(flatten)]
         location: Location,
     },
-    /// Wait for a restore point with everything that is acknowledged now
+    /// Wait for a restore point with everything that is acknowledged now, and look for its objects
     Now {
         /// How long to wait. A point takes up to two backup intervals
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
@@ -79,13 +83,7 @@ pub(super) async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
     let (text, json, outcome) = match args.command {
         Command::Status { age_max, .. } => status(&bucket, age_max).await?,
         Command::Now { timeout: limit, .. } => {
-            let late =
-                "no complete restore point arrived in time: `anabranch status` shows the cause";
-            let point = timeout(limit, next_point(&bucket))
-                .await
-                .ok()
-                .context(late)?;
-            let time = time_text(point.map_err(anyhow::Error::new)?.time);
+            let time = time_text(next_intact_point(&bucket, limit).await?.time);
             (
                 format!("restore point: {time}"),
                 json!({ "time": time }),
@@ -106,7 +104,12 @@ pub(super) fn time_text(time: Timestamp) -> String {
 }
 
 pub(super) fn describe_time(time: Timestamp) -> String {
-    let age = SystemClock.now().saturating_since(time).as_secs();
+    let now = SystemClock.now();
+    if time > now.plus(AHEAD_MAX) {
+        let ahead = time.saturating_since(now).as_secs();
+        return format!("{} ({ahead} s in the future)", time_text(time));
+    }
+    let age = now.saturating_since(time).as_secs();
     format!("{} ({age} s ago)", time_text(time))
 }
 
@@ -135,6 +138,7 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
     let claim = owners::list(bucket).await?.pop().unwrap_or(newest.claim);
     let owner = owners::read(bucket, claim).await?.name;
     let is_old = SystemClock.now().saturating_since(newest.time) > age_max;
+    let is_ahead = newest.time > SystemClock.now().plus(AHEAD_MAX);
     let mut lines = vec![
         format!("owner:         {owner} (generation {})", claim.generation),
         format!("newest point:  {}", describe_time(newest.time)),
@@ -144,12 +148,16 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
     lines.extend(is_old.then(|| {
         "the backup is behind: `anabranch status` shows the cause, if its owner runs".to_owned()
     }));
+    lines.extend(is_ahead.then(|| {
+        "the age of the backup is unknown: the clock of this machine or of the owner is wrong"
+            .to_owned()
+    }));
     let loss = loss_of(bucket, &point).await?;
     lines.extend(
         loss.as_ref()
             .map(|it| format!("the backup is damaged: {it}")),
     );
-    let is_current = !is_old && point.behind.is_empty() && loss.is_none();
+    let is_current = !is_old && !is_ahead && point.behind.is_empty() && loss.is_none();
     let json = json!({
         "owner": owner,
         "generation": claim.generation,
@@ -168,17 +176,37 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
     Ok((lines.join("\n"), json, outcome))
 }
 
+/// The owner uploads lost objects again if it can, so a later point may be intact. `limit` does not end a search for losses.
+async fn next_intact_point(bucket: &Bucket, limit: Duration) -> anyhow::Result<PointName> {
+    let deadline = Instant::now() + limit.min(TIMEOUT_MAX);
+    let mut loss = None;
+    while let Ok(point) = timeout_at(deadline, next_point(bucket)).await {
+        let point = point?;
+        loss = loss_of(bucket, &point).await?;
+        if loss.is_none() {
+            return Ok(point.name);
+        }
+    }
+    match loss {
+        Some(loss) => bail!("the backup is damaged: {loss}"),
+        None => {
+            bail!("no complete restore point arrived in time: `anabranch status` shows the cause")
+        }
+    }
+}
+
 /// The round of the next point may have begun before the call. The one after it has not, whatever the clocks show.
-async fn next_point(bucket: &Bucket) -> Result<PointName, BackupError> {
-    let before = list_points(bucket).await?.pop();
+async fn next_point(bucket: &Bucket) -> Result<Point, BackupError> {
+    let before = newest_point(bucket).await?;
     loop {
         sleep(POLL_INTERVAL).await;
         let later = list_points_after(bucket, before).await?;
         if let [.., previous, newest] = later[..]
             && previous.claim == newest.claim
-            && read_point(bucket, newest).await?.behind.is_empty()
+            && let point = read_point(bucket, newest).await?
+            && point.behind.is_empty()
         {
-            return Ok(newest);
+            return Ok(point);
         }
     }
 }
@@ -213,7 +241,7 @@ pub(super) struct ServerBackupArgs {
     backup_interval: Duration,
 
     /// How long to keep restore points, and the deleted and expired records that they need
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_positive)]
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_window)]
     restore_window: Duration,
 
     /// File with 32 bytes in base64. With it, the backup has the key file, the access keys and the Secrets of pipes, encrypted
@@ -224,6 +252,14 @@ pub(super) struct ServerBackupArgs {
 fn parse_positive(text: &str) -> Result<Duration, String> {
     let duration = Some(parse_duration(text)?).filter(|it| !it.is_zero());
     duration.ok_or_else(|| "must be greater than 0: for example 10s".to_owned())
+}
+
+/// `24` would mean seconds, and delete all earlier points.
+fn parse_window(text: &str) -> Result<Duration, String> {
+    if text.ends_with(|it: char| it.is_ascii_digit()) {
+        return Err("needs a unit: for example 24h".to_owned());
+    }
+    parse_positive(text)
 }
 
 impl ServerBackupArgs {

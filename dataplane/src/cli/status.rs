@@ -146,9 +146,13 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
 }
 
 fn backup(backup: Backup) -> String {
-    let age = (backup.age_seconds).map_or("none".to_owned(), |it| {
-        format!("{} s ago", group_digits(it))
-    });
+    let ago = |seconds: Option<u64>| {
+        seconds.map_or("unknown".to_owned(), |it| {
+            format!("{} s ago", group_digits(it))
+        })
+    };
+    let (age, check_age) = (ago(backup.age_seconds), ago(backup.check_age_seconds));
+    let age = format!("{age}. Last full check: {check_age}");
     match backup.error {
         Some(error) => format!(
             "warning: Newest restore point: {age}. {}",

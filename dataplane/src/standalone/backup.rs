@@ -13,10 +13,11 @@ use anabranch_backup::{
 };
 use anabranch_catalog::BackupReport;
 use anabranch_catalog::pipes::LocalPipeCatalog;
-use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::backup::{BackupStatus, TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{InitialState, StreamUid};
 use anabranch_gateway::Services;
+use anabranch_process::Clock;
 use anabranch_shard::{ShardRegistry, upload_tail};
 use anabranch_shard_api::ServerProblem;
 use anabranch_user_files::read_text;
@@ -63,6 +64,18 @@ pub(super) struct ServerBackup {
     server: Arc<Server>,
     metrics: BackupMetrics,
     interval: Duration,
+    /// The guarded clock, which gives the times of points.
+    clock: Arc<dyn Clock>,
+}
+
+/// After a jump back, the guarded clock stays `ahead` for up to a day. Readers of the status have the system clock.
+fn move_back(status: &mut BackupStatus, ahead: Duration) {
+    let check = status.full_check.iter_mut();
+    let of_check = check.flat_map(|it| [&mut it.time, &mut it.valid_until]);
+    let of_points = [&mut status.newest_point, &mut status.newest_complete_point];
+    for time in of_check.chain(of_points.into_iter().flatten()) {
+        *time = time.minus(ahead);
+    }
 }
 
 impl ServerBackup {
@@ -134,6 +147,7 @@ impl ServerBackup {
             server,
             metrics: BackupMetrics::register(&components.registry)?,
             interval: options.backup.interval,
+            clock: Arc::clone(&components.keeper.clock) as _,
         }))
     }
 
@@ -142,7 +156,12 @@ impl ServerBackup {
         let mut changes = self.backup.status();
         let publishing = async {
             loop {
-                let status = changes.borrow_and_update().clone();
+                let mut status = changes.borrow_and_update().clone();
+                let ahead = self
+                    .clock
+                    .now()
+                    .saturating_since(self.server.services.now());
+                move_back(&mut status, ahead);
                 self.metrics.observe(&status);
                 let report = BackupReport::new(status, self.interval);
                 self.server.services.catalog.report_backup(report);
@@ -228,8 +247,14 @@ impl Installation for Server {
 
     async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport {
         // A shard has no handle before its first use.
-        for shard in catalog.streams.values().flat_map(|it| it.shards.values()) {
-            self.shards.shard(shard.uid, InitialState::of(shard));
+        if request
+            .shards
+            .iter()
+            .any(|it| self.shards.get(it.uid).is_none())
+        {
+            for shard in catalog.streams.values().flat_map(|it| it.shards.values()) {
+                self.shards.shard(shard.uid, InitialState::of(shard));
+            }
         }
         upload_tail(&self.shards, "standalone", &request).await
     }
@@ -241,6 +266,10 @@ impl Installation for Server {
 
     fn unreadable(&self) -> Option<String> {
         self.shards.unreadable_in_bucket()
+    }
+
+    fn are_closed_logs_final(&self) -> bool {
+        true
     }
 
     fn set_owner(&self, is_owner: bool) {

@@ -8,8 +8,11 @@ use crate::shapes::{Backup, Level, Problem, Screen};
 pub fn describe_backup(report: &BackupReport, now: Timestamp) -> Backup {
     Backup {
         age_seconds: report.age(now).map(|age| age.as_secs()),
+        check_age_seconds: report.check_age(now).map(|age| age.as_secs()),
         error: match report.state(now) {
-            BackupState::Behind(cause) | BackupState::Damaged(cause) => Some(cause),
+            BackupState::Behind(cause)
+            | BackupState::Damaged(cause)
+            | BackupState::Unknown(cause) => Some(cause),
             BackupState::Current | BackupState::Starting => None,
         },
     }
@@ -18,6 +21,11 @@ pub fn describe_backup(report: &BackupReport, now: Timestamp) -> Backup {
 pub(crate) fn problems(report: &BackupReport, now: Timestamp) -> Vec<Problem> {
     let of_state = match report.state(now) {
         BackupState::Current | BackupState::Starting => None,
+        BackupState::Unknown(cause) => Some((
+            Level::Warning,
+            format!("The backup is not known to be usable: {cause}."),
+            "Puts and uploads continue. `anabranch backup verify` checks the newest restore point.",
+        )),
         BackupState::Behind(cause) if report.status.is_superseded => Some((
             Level::Error,
             format!("Puts fail: {cause}."),
@@ -31,7 +39,7 @@ pub(crate) fn problems(report: &BackupReport, now: Timestamp) -> Vec<Problem> {
         BackupState::Damaged(loss) => Some((
             Level::Error,
             format!("The backup is damaged: {loss}."),
-            "What the volumes still have is uploaded again. Put other objects back, from an earlier version or a copy of the bucket.",
+            "What the volumes still have is uploaded again. Put other objects back, from a copy of the bucket or from its object versioning.",
         )),
     };
     let warnings = [
@@ -39,11 +47,6 @@ pub(crate) fn problems(report: &BackupReport, now: Timestamp) -> Vec<Problem> {
             "The restore lacks",
             report.not_restored(now),
             "Send the missing records again, and apply the missing manifests.",
-        ),
-        (
-            "The backup is not checked",
-            report.status.check_error.clone(),
-            "Lost objects go unnoticed. Run `anabranch backup verify`.",
         ),
         (
             "Old objects stay in the bucket",

@@ -121,9 +121,12 @@ pub struct StreamList {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Backup {
-    /// Of the newest complete restore point, if there is one.
+    /// Of the newest complete restore point, if that is known.
     pub age_seconds: Option<u64>,
-    /// Why the backup is behind, if it is.
+    /// The time since all shards were last checked for lost objects, if that is known.
+    #[serde(default)]
+    pub check_age_seconds: Option<u64>,
+    /// Why the backup is behind, damaged or not known to be usable.
     pub error: Option<String>,
 }
 

@@ -58,6 +58,7 @@ impl BackupController {
         addresses: Arc<KnownAddresses>,
         clock: Arc<dyn Clock>,
     ) {
+        self.metrics.show(&self.state.get().await.report.status);
         let installation = Arc::new(ClusterInstallation {
             client: self.client.clone(),
             namespace: self.namespace.clone(),
@@ -105,6 +106,9 @@ impl BackupController {
 
     /// A point of a stream that is still being restored would lack its records.
     async fn until_ready(&self) -> Claim {
+        while self.holds_back_points().await {
+            sleep(POD_INTERVAL).await;
+        }
         loop {
             let (state, catalog) = (self.state.get().await, self.catalog.snapshot());
             let mut restored = self
@@ -149,7 +153,8 @@ impl BackupController {
             Arc::clone(installation) as _,
             options,
             Arc::clone(clock),
-        );
+        )
+        .after(&self.state.get().await.report.status);
         let mut statuses = backup.status();
         let reporting = async {
             while statuses.changed().await.is_ok() {
@@ -193,8 +198,7 @@ impl BackupController {
             if !fingerprints.is_empty() {
                 installation.observed().key_fingerprints = fingerprints;
             }
-            let mut found = answers.iter().filter_map(|(_, it)| it.as_ref().ok());
-            installation.observed().unreadable = found.find_map(|it| it.unreadable.clone());
+            note_unreadable(&mut installation.observed().unreadable, &answers);
             let note = |state: &mut BucketState| {
                 note_answers(state, &answers);
                 state.has_sole_copies |= self.catalog.has_archived_records();
@@ -218,13 +222,17 @@ impl BackupController {
         {
             let claim = owners::take_over(&self.bucket, fastrand::u64(..), self.owner()).await?;
             info!(%owner, %claim, "took the prefix over");
-            self.state.update(|state| state.claim = Some(claim)).await?;
+            // The user has chosen these volumes instead of a restore.
+            let own = |it: &mut BucketState| {
+                (it.claim, it.report.refused_restore) = (Some(claim), None);
+            };
+            self.state.update(own).await?;
         }
         Ok(())
     }
 }
 
-/// An operator that has not reached the bucket yet knows no point. Those of its predecessor are still there, and so are its losses.
+/// An operator that has not reached the bucket yet knows no point. Those of its predecessor are still there.
 fn after_round(before: &BackupStatus, status: BackupStatus) -> BackupStatus {
     BackupStatus {
         newest_point: status.newest_point.or(before.newest_point),
@@ -232,8 +240,17 @@ fn after_round(before: &BackupStatus, status: BackupStatus) -> BackupStatus {
             .newest_complete_point
             .or(before.newest_complete_point),
         is_superseded: status.is_superseded || before.is_superseded,
-        loss: (status.loss).or_else(|| before.loss.clone().filter(|_| !status.is_checked)),
+        newest_stream: status.newest_stream.or(before.newest_stream),
         ..status
+    }
+}
+
+/// The pod that has reported a loss may be the one that does not answer.
+fn note_unreadable(unreadable: &mut Option<String>, answers: &Answers) {
+    let mut buckets = answers.iter().filter_map(|(_, it)| it.as_ref().ok());
+    let found = buckets.find_map(|it| it.unreadable.clone());
+    if found.is_some() || answers.iter().all(|(_, it)| it.is_ok()) {
+        *unreadable = found;
     }
 }
 
@@ -265,6 +282,16 @@ fn note_answers(state: &mut BucketState, answers: &Answers) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_loss_ends_only_when_all_pods_answer_without_it() {
+        let mut unreadable = Some("shards/1".to_owned());
+        let pod: PodName = "p-0".parse().expect("a name");
+        note_unreadable(&mut unreadable, &vec![(pod.clone(), Err(String::new()))]);
+        assert!(unreadable.is_some());
+        note_unreadable(&mut unreadable, &vec![(pod, Ok(PodBucket::default()))]);
+        assert_eq!(unreadable, None);
+    }
 
     #[test]
     fn pods_upload_only_after_all_have_had_the_bucket() {

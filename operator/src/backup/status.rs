@@ -21,15 +21,19 @@ pub(crate) fn amend(
     let newest = report.status.newest_complete_point;
     let time = Timestamp::from_millis(now.as_millis());
     let mut update = match report.state(time) {
-        BackupState::Current if newest >= Some(created) => {
-            let text = "the bucket has a recent and complete restore point";
+        BackupState::Current if report.has_stream(created, time) => {
+            let text = "the bucket has a recent and complete restore point, and no check has missed an object";
             ConditionUpdate::holds(KIND, Reason::AsExpected, text)
         }
         BackupState::Current | BackupState::Starting => ConditionUpdate::unknown(
             KIND,
             Reason::Creating,
-            "waiting for the first restore point",
+            "waiting for the first restore point, and for its check",
         ),
+        BackupState::Unknown(cause) => {
+            let text = format!("the backup is not known to be usable: {cause}");
+            ConditionUpdate::unknown(KIND, Reason::BackupUnchecked, text)
+        }
         BackupState::Damaged(loss) => {
             let text = format!("the newest restore point is damaged: {loss}");
             ConditionUpdate::does_not_hold(KIND, Reason::BackupBehind, text)
@@ -51,13 +55,20 @@ pub(crate) fn amend(
 #[cfg(test)]
 mod tests {
     use anabranch_crds::condition::ConditionStatus;
+    use anabranch_domain::backup::FullCheck;
 
     use super::*;
 
     #[test]
-    fn a_stream_is_backed_up_only_by_a_recent_point_from_after_its_creation() {
+    fn a_stream_is_backed_up_only_by_a_recent_and_checked_point_from_after_its_creation() {
         let mut report = BackupReport::default();
         report.status.newest_complete_point = Some(Timestamp::from_secs(100));
+        report.status.newest_stream = Some(Timestamp::from_secs(50));
+        let unchecked = report.clone();
+        let check = FullCheck::new(Timestamp::from_secs(90), 6, std::time::Duration::ZERO);
+        report.status.full_check = Some(check);
+        let mut failing = report.clone();
+        failing.status.check_error = Some("denied".to_owned());
         let mut conditions = Vec::new();
         let mut status = |report, created, now: u64| {
             let now = Time::from_millis(now * 1_000).expect("a time");
@@ -75,6 +86,12 @@ mod tests {
             Some(ConditionStatus::Unknown)
         );
         assert_eq!(status(Some(&report), 50, 200), Some(ConditionStatus::False));
+        for (report, now) in [(&unchecked, 110), (&failing, 110), (&report, 10)] {
+            assert_eq!(
+                status(Some(report), 50, now),
+                Some(ConditionStatus::Unknown)
+            );
+        }
         assert_eq!(status(None, 50, 200), None);
     }
 

@@ -439,14 +439,38 @@ data:
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
               runbook: docs/runbooks/disk-filling.md
-          # Longer than the longest backupInterval of the chart. The time is 0 until there is a point.
+          # Longer than the longest backupInterval of the chart. The time is 0 until there is a point. One in the future proves nothing.
           - alert: AnabranchBackupBehind
-            expr: time() - max by (namespace) (anabranch_backup_last_complete_point_timestamp_seconds) > 120 or max by (namespace) (anabranch_backup_damaged) == 1
+            expr: abs(time() - max by (namespace) (anabranch_backup_last_complete_point_timestamp_seconds)) > 120 or max by (namespace) (anabranch_backup_damaged) == 1
             for: 5m
             labels: {severity: critical}
             annotations:
               summary: 'The bucket has no recent and complete restore point{{ with $labels.namespace }} of the namespace {{ . }}{{ end }}'
               runbook: docs/runbooks/backup-behind.md
+          # The first check is reported after two rounds.
+          - alert: AnabranchBackupUnchecked
+            expr: max by (namespace) (anabranch_backup_unchecked) == 1
+            for: 15m
+            labels: {severity: warning}
+            annotations:
+              summary: 'The backup{{ with $labels.namespace }} of the namespace {{ . }}{{ end }} is not checked for lost objects'
+              runbook: docs/runbooks/bucket-failing.md
+          # A shard that fails is tried again every 30 seconds.
+          - alert: AnabranchTieringFailing
+            expr: sum by (namespace, pod, instance) (increase(anabranch_tier_failures_total[3m])) > 0
+            for: 15m
+            labels: {severity: warning}
+            annotations:
+              summary: '{{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} cannot move records to the bucket'
+              runbook: docs/runbooks/bucket-failing.md
+          # A restore or a drill stops deletions for an hour, and they are tried hourly.
+          - alert: AnabranchBucketGrowing
+            expr: max by (namespace) (anabranch_backup_collection_failing) == 1
+            for: 3h
+            labels: {severity: warning}
+            annotations:
+              summary: 'Old objects{{ with $labels.namespace }} of the namespace {{ . }}{{ end }} are not deleted from the bucket'
+              runbook: docs/runbooks/bucket-failing.md
           # Automatic renewal usually begins when a third of the lifetime is left.
           - alert: AnabranchCertificateExpiring
             expr: |
@@ -1086,7 +1110,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: b8bd8e316b56f0815343cd92026165389303cbe20fb83f0c01ad38864c9ca671
+        checksum/config: 9e8e024467eec0fc41eff1d290e821904a47f6e5839251b1123bf98280bf6abb
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

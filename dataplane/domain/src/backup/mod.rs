@@ -9,14 +9,15 @@ mod collect;
 mod coverage;
 mod point;
 mod restore;
+mod status;
 mod stored_catalog;
 
 pub use claim::{Claim, InvalidClaim, Standing};
 pub use collect::{KeptPoints, first_kept};
 pub use coverage::Coverage;
 pub use point::{
-    BackedUp, BackupStatus, Continuity, Point, PointName, RoundSpans, TailReport, TailRequest,
-    deleted_shards,
+    BackedUp, Continuity, Point, PointName, RoundSpans, TailReport, TailRequest, deleted_shards,
 };
 pub use restore::{RestorePlan, StateReplay, plan_restore};
+pub use status::{BackupStatus, FullCheck, point_age_max};
 pub use stored_catalog::StoredCatalog;

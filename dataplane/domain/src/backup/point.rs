@@ -9,8 +9,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Claim;
-use crate::catalog::{ShardStatus, Snapshot, Stream, StreamStatus};
-use crate::tiering::{Rewind, ShardEnd};
+use crate::catalog::{Shard, ShardStatus, Snapshot, Stream, StreamStatus};
+use crate::tiering::{Archive, Rewind, ShardEnd};
 use crate::{ShardUid, StreamUid, Timestamp};
 
 /// Asks the leaders of shards to upload all their committed entries.
@@ -27,6 +27,8 @@ pub struct BackedUp {
     pub uid: ShardUid,
     pub span: ShardEnd,
     pub is_internal: bool,
+    /// It is internal, and in the last point it was behind while no other kind of shard was.
+    pub is_last_behind: bool,
     /// The bucket has lost entries from this index on.
     pub resend_from: Option<u64>,
 }
@@ -39,6 +41,9 @@ pub enum Continuity {
     Rewound,
     /// It has lost entries, and new records would get their sequence numbers. The backup stays as it is.
     Broken,
+    /// An internal log has lost entries. If the volumes were rolled back by mistake, other shards are broken, and a restore needs
+    /// the lost checkpoints with their records. So the backup stays as it is until a point has shown that none is.
+    Waits,
 }
 
 impl BackedUp {
@@ -50,10 +55,14 @@ impl BackedUp {
 
     /// `has_last_entry` says whether the log has the entry with `span.last_checksum`.
     pub fn continuity(&self, end: &ShardEnd, has_last_entry: bool) -> Continuity {
-        if has_last_entry && end.end_index >= self.span.end_index {
+        // Its children may have had records.
+        let has_lost_close = self.span.is_closed && !end.is_closed;
+        if has_last_entry && end.end_index >= self.span.end_index && !has_lost_close {
             Continuity::Continues
-        } else if self.is_internal || end.is_closed {
+        } else if end.is_closed || self.is_last_behind {
             Continuity::Rewound
+        } else if self.is_internal {
+            Continuity::Waits
         } else {
             Continuity::Broken
         }
@@ -107,57 +116,53 @@ pub struct Point {
     pub complete_at: Option<Timestamp>,
 }
 
-/// What the process that writes points has observed.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BackupStatus {
-    /// Set while the installation is known to own the prefix.
-    pub generation: Option<u32>,
-    pub newest_point: Option<Timestamp>,
-    pub newest_complete_point: Option<Timestamp>,
-    /// Why the last round failed, or gave a partial point.
-    pub last_error: Option<String>,
-    /// The installation must stop accepting puts. `last_error` says why.
-    pub is_superseded: bool,
-    /// What the bucket has lost of the newest point.
-    pub loss: Option<String>,
-    /// Whether this process has looked for such losses.
-    #[serde(default)]
-    pub is_checked: bool,
-    /// Why the last search for losses failed.
-    pub check_error: Option<String>,
-    /// Why the last deletion of old objects failed.
-    pub collection_error: Option<String>,
-}
-
 /// The spans of the point that a round is about to write.
 #[derive(Clone, Debug, Default)]
 pub struct RoundSpans {
     previous: BTreeMap<ShardUid, ShardEnd>,
+    /// In the last point.
+    behind: BTreeSet<ShardUid>,
     reported: BTreeMap<ShardUid, Result<ShardEnd, String>>,
 }
 
 impl RoundSpans {
-    /// `previous` are the spans of the last point.
-    pub fn after(previous: BTreeMap<ShardUid, ShardEnd>) -> Self {
-        let reported = BTreeMap::new();
-        Self { previous, reported }
+    pub fn after(previous: Option<&Point>) -> Self {
+        previous.map_or_else(Self::default, |point| Self {
+            previous: point.shards.clone(),
+            behind: point.behind.clone(),
+            reported: BTreeMap::new(),
+        })
     }
 
     /// The shards to ask. A child that is not open in the catalog counts as empty: it may get records at any time, and its
     /// parents may have been asked before they closed.
-    /// Chunks have all of an archived shard.
-    pub fn wanted<'a>(&self, streams: impl Iterator<Item = &'a Stream>) -> Vec<BackedUp> {
+    /// Chunks have all of an archived shard. One that `is_unchanged` keeps its span.
+    pub fn wanted<'a>(
+        &self,
+        streams: impl Iterator<Item = &'a Stream>,
+        is_unchanged: impl Fn(&Stream, &Shard) -> bool,
+    ) -> Vec<BackedUp> {
         let mut wanted = Vec::new();
         for stream in streams.filter(|stream| stream.is_serving()) {
-            let shards = stream.shards.values();
+            let shards = stream
+                .shards
+                .values()
+                .filter(|it| !is_unchanged(stream, it));
             let opened =
                 shards.filter(|it| it.status != ShardStatus::Creating && it.archive.is_none());
             wanted.extend(opened.map(|shard| BackedUp {
                 uid: shard.uid,
                 span: self.previous.get(&shard.uid).cloned().unwrap_or_default(),
                 is_internal: stream.name.is_internal(),
+                is_last_behind: false,
                 resend_from: None,
             }));
+        }
+        let is_internal = |uid: &ShardUid| wanted.iter().any(|it| it.is_internal && it.uid == *uid);
+        if self.behind.iter().all(is_internal) {
+            for shard in &mut wanted {
+                shard.is_last_behind = self.behind.contains(&shard.uid);
+            }
         }
         wanted
     }
@@ -192,7 +197,7 @@ impl RoundSpans {
                     previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
                 let span = match self.reported.get(&shard.uid) {
                     None => match &shard.archive {
-                        Some(archive) => with_later_start(&archive.to_end(), &previous),
+                        Some(archive) => archived_span(*archive, &previous),
                         None => previous,
                     },
                     Some(Ok(span)) if !follows_gap => with_later_start(span, &previous),
@@ -210,6 +215,16 @@ impl RoundSpans {
         }
         (spans, behind, reason)
     }
+}
+
+/// An archive has no checksum, and may end in entries without records. So the span keeps its end.
+fn archived_span(archive: Archive, previous: &ShardEnd) -> ShardEnd {
+    let mut span = with_later_start(&archive.to_end(), previous);
+    let ends = span.start_index + 1..=span.end_index;
+    if previous.next_ordinal == span.next_ordinal && ends.contains(&previous.end_index) {
+        (span.end_index, span.last_checksum) = (previous.end_index, previous.last_checksum);
+    }
+    span
 }
 
 /// A new leader may know an earlier start, but the collector may have deleted what is before the later one.

@@ -229,7 +229,7 @@ export type PodList = {
   FaultCount: number;
 };
 
-export type Backup = { AgeSeconds: number | null; Error: string | null };
+export type Backup = { AgeSeconds: number | null; CheckAgeSeconds: number | null; Error: string | null };
 
 /** The operations that the console calls: what each takes and returns. */
 export type Operations = {

@@ -7,6 +7,8 @@ import { to } from '../router';
 const sum = (streams: StreamStatus[], value: (stream: StreamStatus) => number) =>
   streams.reduce((total, stream) => total + value(stream), 0);
 
+const ago = (seconds: number | null) => (typeof seconds === 'number' ? `${duration(seconds)} ago` : 'unknown');
+
 export function Totals({ streams, backup }: { streams: StreamStatus[]; backup: Backup | undefined }) {
   const throttled = sum(streams, (it) => it.ThrottledRecords);
   let slowest: StreamStatus | undefined;
@@ -43,9 +45,8 @@ export function Totals({ streams, backup }: { streams: StreamStatus[]; backup: B
       {backup && (
         <li title={backup.Error ?? undefined}>
           newest restore point{' '}
-          <b class={backup.Error ? 'text-Warning' : undefined}>
-            {backup.AgeSeconds === null ? 'none' : `${duration(backup.AgeSeconds)} ago`}
-          </b>
+          <b class={backup.Error ? 'text-Warning' : undefined}>{ago(backup.AgeSeconds)}</b>, last full check{' '}
+          {ago(backup.CheckAgeSeconds)}
         </li>
       )}
     </ul>

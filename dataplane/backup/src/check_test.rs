@@ -1,0 +1,423 @@
+//! What checks report and cost, with many objects and with a bucket that denies some requests.
+
+use std::ops::Range;
+
+use anabranch_bucket::{Backend, BucketError, Listed, Operation};
+use anabranch_domain::backup::{FullCheck, Point};
+use anabranch_domain::tiering::ChunkName;
+use bytes::Bytes;
+
+use super::*;
+use crate::findings::Findings;
+use crate::objects::{TAILS, last_tail_round, point_name, round_name};
+
+const START: Timestamp = Timestamp::from_secs(1_700_000_000);
+
+/// Denies the listings of the folders that start with a text.
+struct Denying(Arc<MemoryBackend>, Mutex<Option<&'static str>>);
+
+#[async_trait::async_trait]
+impl Backend for Denying {
+    async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        self.0.put(name, bytes).await
+    }
+
+    async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError> {
+        self.0.get(name, range).await
+    }
+
+    async fn list(
+        &self,
+        folder: &str,
+        after: Option<&str>,
+        max: usize,
+    ) -> Result<Vec<Listed>, BucketError> {
+        if self
+            .1
+            .lock()
+            .unwrap()
+            .is_some_and(|it| folder.starts_with(it))
+        {
+            return Err(BucketError::Denied(folder.to_owned()));
+        }
+        self.0.list(folder, after, max).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), BucketError> {
+        self.0.delete(name).await
+    }
+}
+
+/// A checker, and a point whose shards are all in chunks of one entry each.
+struct Chunked {
+    backend: Arc<Denying>,
+    bucket: Bucket,
+    point: Point,
+    catalog: Snapshot,
+    checker: Checker,
+    findings: Findings,
+}
+
+fn chunk(shard: usize, index: u64) -> ChunkName {
+    ChunkName {
+        shard: ShardUid::from_bits(shard as u128 * 977),
+        end_index: index + 1,
+        first_index: index,
+        first_ordinal: index,
+        next_ordinal: index + 1,
+        previous_time: START,
+        last_time: START,
+        last_checksum: 0,
+        bytes: 1,
+        checksum: 0,
+    }
+}
+
+impl Chunked {
+    /// `chunks` has the number of each shard.
+    fn new(chunks: &[u64]) -> Self {
+        let backend = Arc::new(Denying(MemoryBackend::new(), Mutex::default()));
+        backend.0.insert("catalogs/x", "x".into());
+        let mut shards = BTreeMap::new();
+        for (shard, &end_index) in chunks.iter().enumerate() {
+            for index in 0..end_index {
+                backend
+                    .0
+                    .insert(&chunk(shard, index).to_string(), Bytes::new());
+            }
+            shards.insert(
+                chunk(shard, 0).shard,
+                ShardEnd {
+                    end_index,
+                    ..ShardEnd::default()
+                },
+            );
+        }
+        Self {
+            bucket: Bucket::over("memory", Arc::clone(&backend) as _),
+            backend,
+            point: Point {
+                name: PointName {
+                    claim: Claim::first(1),
+                    round: 0,
+                    time: START,
+                },
+                catalog: "catalogs/x".to_owned(),
+                shards,
+                behind: BTreeSet::new(),
+                complete_at: None,
+            },
+            catalog: World::new(1, &Arc::new(TestClock(AtomicU64::new(0)))).catalog,
+            checker: Checker::default(),
+            findings: Findings::default(),
+        }
+    }
+
+    fn listings(&self) -> u64 {
+        self.bucket.requests(Operation::List)
+    }
+
+    async fn round(&mut self) {
+        let (name, interval) = (&mut self.point.name, Duration::from_secs(10));
+        (name.round, name.time) = (name.round + 1, name.time.plus(interval));
+        let newest = (&self.point, &self.catalog);
+        if let Some(checked) = self
+            .checker
+            .check(&self.bucket, newest, interval, &|| 0)
+            .await
+        {
+            self.checker.report(checked, &mut self.findings);
+        }
+    }
+
+    async fn within(&mut self, rounds: u32, holds: impl Fn(&Findings) -> bool) {
+        for _ in 0..rounds {
+            self.round().await;
+            if holds(&self.findings) {
+                return;
+            }
+        }
+        panic!("{:?}", self.findings);
+    }
+
+    fn deny(&self, folder: Option<&'static str>) {
+        *self.backend.1.lock().unwrap() = folder;
+    }
+}
+
+#[tokio::test]
+async fn a_lost_chunk_of_10_000_slow_shards_is_noticed_within_ten_minutes() {
+    let mut site = Chunked::new(&[4; 10_000]);
+    site.within(1, |it| it.full_check.is_some() && it.loss.is_none())
+        .await;
+    assert!(site.listings() <= 64, "{}", site.listings());
+    let lost = chunk(9_999, 2);
+    site.backend.0.remove(&lost.to_string());
+    site.within(60, |it| it.resend_from.get(&lost.shard) == Some(&2))
+        .await;
+    assert!(site.findings.loss.is_some());
+}
+
+#[tokio::test]
+async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
+    let mut random = Rng::with_seed(1);
+    let counts = [0, 1, 2, 7, 30, 499, 500, 998, 999, 1_000, 1_001, 3_000];
+    for _ in 0..4 {
+        let chunks: Vec<_> = (0..40)
+            .map(|_| counts[random.usize(..counts.len())])
+            .collect();
+        let (mut site, mut expected) = (Chunked::new(&chunks), Vec::new());
+        for (shard, &count) in chunks.iter().enumerate().filter(|it| *it.1 > 0) {
+            let lost = chunk(shard, [0, count / 2, count - 1][random.usize(..3)]);
+            match random.u8(..5) {
+                0 => drop(site.backend.0.remove(&lost.to_string())),
+                1 => site.backend.0.insert(&lost.lost_marker(), Bytes::new()),
+                2 => {
+                    site.backend.0.remove(&lost.to_string());
+                    site.point.shards.get_mut(&lost.shard).unwrap().start_index = lost.end_index;
+                    continue;
+                }
+                3 => {
+                    site.point.shards.remove(&lost.shard);
+                    continue;
+                }
+                _ => continue,
+            }
+            expected.push((lost.shard, lost.first_index..lost.end_index));
+        }
+        let gaps = Survey::of(&site.bucket, &site.point).await.unwrap().gaps;
+        assert_eq!(
+            Vec::from_iter(gaps.into_iter().map(|it| (it.shard, it.indexes))),
+            expected
+        );
+    }
+}
+
+#[tokio::test]
+async fn one_failed_check_is_not_reported_and_delays_the_first_result_by_a_minute() {
+    let mut site = Chunked::new(&[1; 10_000]);
+    site.deny(Some("shards/"));
+    site.round().await;
+    assert_eq!(
+        (&site.findings.check_error, site.findings.full_check),
+        (&None, None)
+    );
+    site.deny(None);
+    site.within(6, |it| it.full_check.is_some()).await;
+}
+
+#[tokio::test]
+async fn failing_checks_are_reported_until_one_succeeds_and_end_no_loss() {
+    let mut site = Chunked::new(&[1; 400]);
+    site.findings.loss = Some("of the last operator".to_owned());
+    site.deny(Some("shards/"));
+    site.within(7, |it| it.check_error.is_some()).await;
+    for _ in 0..100 {
+        site.within(1, |it| it.check_error.is_some() && it.loss.is_some())
+            .await;
+    }
+    site.deny(None);
+    site.within(60, |it| it.check_error.is_none() && it.loss.is_none())
+        .await;
+    site.deny(Some("tails/"));
+    site.within(12, |it| it.check_error.is_some()).await;
+}
+
+#[tokio::test]
+async fn a_jump_of_the_clock_starts_a_full_check() {
+    let mut site = Chunked::new(&[1]);
+    let hours = Duration::from_hours(5);
+    for time in [START, START.plus(hours), START.minus(hours)] {
+        site.point.name.time = time;
+        site.round().await;
+        assert_eq!(site.findings.full_check.unwrap().time, site.point.name.time);
+    }
+}
+
+#[tokio::test]
+async fn a_check_takes_few_listings_of_many_tails_and_misses_none() {
+    let mut site = Chunked::new(&[1]);
+    site.round().await;
+    // The next survey is far ahead, as in a large installation.
+    site.checker.postpone_survey(1_000);
+    let tails: Vec<_> = (0..20_000)
+        .map(|at| round_name(TAILS, 1, 2 + at / 10, "pod"))
+        .collect();
+    for name in &tails {
+        site.backend.0.insert(name, Bytes::new());
+    }
+    for _ in 0..60 {
+        let before = site.listings();
+        site.round().await;
+        assert!(site.listings() - before <= 6);
+    }
+    assert_eq!(site.findings.loss, None);
+    site.backend.0.remove(&tails[12_345]);
+    site.within(48, |it| {
+        it.loss
+            .as_ref()
+            .is_some_and(|it| it.contains(&tails[12_345]))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_survey_lists_only_the_tails_that_it_needs() {
+    let mut site = Site::new();
+    for round in 0..20_000 {
+        site.backend
+            .insert(&round_name(TAILS, 1, round, "pod"), Bytes::new());
+    }
+    site.append(1);
+    site.round().await;
+    let point = restore::find(&site.bucket, None, None).await.unwrap().point;
+    assert_eq!(point.name.round, 20_000);
+    let before = site.bucket.requests(Operation::List);
+    let survey = Survey::of(&site.bucket, &point).await.unwrap();
+    assert_eq!((survey.tails.len(), survey.gaps.len()), (1, 0));
+    assert_eq!(site.bucket.requests(Operation::List) - before, 2);
+}
+
+#[tokio::test]
+async fn the_newest_point_takes_few_listings() {
+    let cases: [&[u64]; 7] = [
+        &[],
+        &[1],
+        &[1_000],
+        &[2_001],
+        &[100_000],
+        &[30_000, 1],
+        &[9_000, 17_000],
+    ];
+    for (case, step) in cases.into_iter().flat_map(|it| [(it, 1), (it, 7)]) {
+        let (backend, mut newest) = (MemoryBackend::new(), None);
+        let bucket = Bucket::over("memory", Arc::clone(&backend) as _);
+        for (generation, &rounds) in (1..).zip(case) {
+            for round in (500..500 + rounds).step_by(step) {
+                let name = PointName {
+                    claim: Claim { generation, id: 1 },
+                    round,
+                    time: START,
+                };
+                backend.insert(&point_name(name), Bytes::new());
+                newest = Some(name);
+            }
+        }
+        backend.insert("points/readme", Bytes::new());
+        assert_eq!(crate::newest_point(&bucket).await.unwrap(), newest);
+        assert!(bucket.requests(Operation::List) <= 18, "{case:?}");
+        assert_eq!(last_tail_round(&bucket, 1).await.unwrap(), None);
+    }
+}
+
+#[tokio::test]
+async fn a_new_process_keeps_the_findings_of_the_last_until_it_has_its_own() {
+    let mut site = Site::new();
+    let text = || Some("of the last operator".to_owned());
+    let before = BackupStatus {
+        generation: Some(1),
+        loss: text(),
+        full_check: Some(FullCheck::new(START, 6, WINDOW)),
+        check_error: text(),
+        collection_error: text(),
+        ..BackupStatus::default()
+    };
+    site.backup = Site::start(&site.quiet, &site.clock).after(&before);
+    let first = site.until(|_| true).await;
+    assert_eq!(
+        (first.loss, first.check_error, first.collection_error),
+        (text(), text(), text())
+    );
+    assert_eq!(first.full_check, before.full_check);
+    let second = site.until(|_| true).await;
+    assert_eq!((second.loss, second.check_error), (None, None));
+    assert_eq!(second.full_check.map(|it| it.time), first.newest_point);
+    assert_eq!(Findings::inherited(&before, 2).full_check, None);
+}
+
+#[tokio::test]
+async fn a_start_continues_from_the_last_intact_point() {
+    let mut site = Site::new();
+    site.append(3);
+    let intact = site.round().await;
+    site.round().await;
+    site.backend
+        .insert(&site.names("points/").pop().unwrap(), "damaged".into());
+    let tails = site.names("tails/");
+    site.backup = Site::start(&site.quiet, &site.clock);
+    assert!(site.until(|_| true).await.newest_complete_point > Some(intact));
+    assert_eq!(site.names("tails/"), tails);
+    assert_eq!(site.restored(None).await.unwrap(), site.log());
+}
+
+/// A single server whose shards are all closed. It notes the shards that it is asked for.
+struct Closed(Arc<Snapshot>, Mutex<Vec<ShardUid>>);
+
+#[async_trait::async_trait]
+impl Installation for Closed {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        Arc::clone(&self.0)
+    }
+
+    async fn resources(&self) -> Result<Resources, String> {
+        Ok(Resources::default())
+    }
+
+    async fn upload_tails(&self, _: &Snapshot, request: TailRequest) -> TailReport {
+        let uids = || request.shards.iter().map(|it| it.uid);
+        self.1.lock().unwrap().extend(uids());
+        let end = ShardEnd {
+            end_index: 1,
+            is_closed: true,
+            ..ShardEnd::default()
+        };
+        uids().map(|uid| (uid, Ok(end.clone()))).collect()
+    }
+
+    fn is_deleted(&self, _: StreamUid) -> bool {
+        true
+    }
+
+    fn are_closed_logs_final(&self) -> bool {
+        true
+    }
+}
+
+#[tokio::test]
+async fn a_closed_shard_is_asked_only_at_the_start_hourly_after_a_loss_and_while_it_expires() {
+    let Site {
+        bucket,
+        clock,
+        quiet,
+        ..
+    } = Site::new();
+    let closed = Arc::new(Closed(quiet.snapshot(), Mutex::default()));
+    let options = BackupOptions {
+        interval: WINDOW,
+        window: WINDOW,
+        recovery_key: None,
+        name: String::new(),
+    };
+    let backup = Backup::new(
+        bucket,
+        Claim::first(1),
+        Arc::clone(&closed) as _,
+        options,
+        Arc::clone(&clock) as _,
+    );
+    let asked_in = async |rounds| {
+        for _ in 0..rounds {
+            backup.now().await.unwrap();
+        }
+        std::mem::take(&mut *closed.1.lock().unwrap()).len()
+    };
+    assert_eq!(asked_in(1).await, 2);
+    assert_eq!(asked_in(360).await, 2);
+    // No object has their entries.
+    backup.check(&mut Checker::default()).await;
+    assert_eq!(asked_in(1).await, 2);
+    assert_eq!(asked_in(1).await, 0);
+    clock.0.fetch_add(86_400, Ordering::Relaxed);
+    // The internal stream has a longer retention.
+    assert_eq!(asked_in(3).await, 3);
+}

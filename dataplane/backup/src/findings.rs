@@ -1,0 +1,31 @@
+//! What checks and collections have found. The next round repairs what it can, and reports the rest.
+
+use std::collections::BTreeMap;
+
+use anabranch_domain::ShardUid;
+use anabranch_domain::backup::{BackupStatus, FullCheck};
+
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    /// For each shard, the first index that the bucket has lost.
+    pub resend_from: BTreeMap<ShardUid, u64>,
+    pub lacks_catalog: bool,
+    pub loss: Option<String>,
+    pub full_check: Option<FullCheck>,
+    pub check_error: Option<String>,
+    pub collection_error: Option<String>,
+}
+
+impl Findings {
+    /// Those of the process that had `status`. A check counts only for its generation.
+    pub(crate) fn inherited(status: &BackupStatus, generation: u32) -> Self {
+        let is_same = status.generation == Some(generation);
+        Self {
+            loss: status.loss.clone(),
+            full_check: status.full_check.filter(|_| is_same),
+            check_error: status.check_error.clone(),
+            collection_error: status.collection_error.clone(),
+            ..Self::default()
+        }
+    }
+}

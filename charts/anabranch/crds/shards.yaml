@@ -69,6 +69,11 @@ spec:
               archive:
                 description: Set if the shard is closed and the bucket has all its records. It then has no replicas.
                 properties:
+                  closedAt:
+                    description: Like `status.closedAt`. Only a restore sets it, and writes the status later.
+                    format: date-time
+                    maxLength: 64
+                    type: string
                   endIndex:
                     description: The index after the last log entry.
                     format: int64
@@ -81,6 +86,11 @@ spec:
                     type: string
                   lastArrival:
                     description: Arrival time of the last log entry.
+                    format: date-time
+                    maxLength: 64
+                    type: string
+                  openedAt:
+                    description: Like `status.openedAt`. Only a restore sets it.
                     format: date-time
                     maxLength: 64
                     type: string

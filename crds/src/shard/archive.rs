@@ -19,4 +19,10 @@ pub struct ShardArchive {
     pub records: u64,
     /// Arrival time of the last log entry.
     pub last_arrival: Time,
+    /// Like `status.openedAt`. Only a restore sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub opened_at: Option<Time>,
+    /// Like `status.closedAt`. Only a restore sets it, and writes the status later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed_at: Option<Time>,
 }

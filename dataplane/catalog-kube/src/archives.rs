@@ -5,6 +5,7 @@
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::Shard as ShardObject;
+use anabranch_crds::data_stream::StreamPhase;
 use anabranch_domain::StreamName;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::tiering::Archive;
@@ -17,6 +18,8 @@ use crate::{KubernetesCatalog, View, projection, rendering};
 
 /// Under one hold of the write lock, for which a reshard may wait.
 const WRITES_MAX: usize = 64;
+/// For each call, so that the shards of a restore do not occupy the API server.
+const CLEARED_MAX: usize = 1_024;
 
 /// Records `archive` for a shard, if its object still says what `shard` does.
 #[derive(Debug, Clone, Copy)]
@@ -35,18 +38,21 @@ impl KubernetesCatalog {
         Ok(())
     }
 
-    /// Removes the replicas, voters, leader and conditions from the objects of archived shards.
+    /// Removes the replicas, voters, leader and conditions from the objects of archived shards. Restored ones get their status.
     pub async fn clear_replicas_of_archived_shards(&self) -> Result<(), CatalogError> {
         let outdated: Vec<_> = {
             let view = self.shared.view();
             let outdated = view.objects.shards.values();
-            let outdated = outdated.filter(|it| !clearing(it).is_empty());
-            outdated.map(ShardObject::name_any).collect()
+            let outdated = outdated.filter(|it| !clearing(&view, it).is_empty());
+            outdated
+                .take(CLEARED_MAX)
+                .map(ShardObject::name_any)
+                .collect()
         };
         for batch in outdated.chunks(WRITES_MAX) {
             self.write_shards(|view| {
                 let objects = batch.iter().filter_map(|it| view.objects.shards.get(it));
-                objects.flat_map(clearing).collect()
+                objects.flat_map(|it| clearing(view, it)).collect()
             })
             .await?;
         }
@@ -92,7 +98,7 @@ fn archiving(view: &View, it: &Archiving<'_>) -> Option<Write> {
     (is_same && known.status.is_closed()).then(|| write(object, Verb::Patch(patch)))
 }
 
-fn clearing(object: &ShardObject) -> Vec<Write> {
+fn clearing(view: &View, object: &ShardObject) -> Vec<Write> {
     let mut writes = Vec::new();
     if object.spec.archive.is_none() {
         return writes;
@@ -104,6 +110,19 @@ fn clearing(object: &ShardObject) -> Vec<Write> {
     let mut status = object.status.iter();
     if status.any(|it| it.leader.is_some() || !it.voters.is_empty() || !it.conditions.is_empty()) {
         let patch = json!({ "status": { "leader": null, "voters": null, "conditions": null } });
+        writes.push(write(object, Verb::PatchStatus(patch)));
+    }
+    let is_restore_complete = || {
+        let stream = view.objects.streams.get(&object.spec.stream);
+        let status = stream.and_then(|it| it.status.as_ref());
+        status.is_some_and(|it| it.phase != StreamPhase::Creating)
+    };
+    if (object.status.as_ref()).is_none_or(|it| it.closed_at.is_none())
+        && is_restore_complete()
+        && let Ok(shard) = projection::stored_shard(object)
+        && shard.status.is_closed()
+    {
+        let patch = json!({ "status": rendering::shard_status(&shard) });
         writes.push(write(object, Verb::PatchStatus(patch)));
     }
     writes

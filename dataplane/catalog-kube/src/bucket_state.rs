@@ -32,9 +32,17 @@ pub struct BucketState {
     pub has_sole_copies: bool,
     /// Present until all restored streams are active.
     pub restore: Option<RunningRestore>,
+    /// What the last start was asked to restore. `report` says if it has refused that.
+    pub restore_request: Option<RestoreRequest>,
     pub report: BackupReport,
     /// The UID of the `ConfigMap`.
     pub written_to: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreRequest {
+    /// `None`: the newest point.
+    pub to: Option<Timestamp>,
 }
 
 /// All inputs of the plan, so that the next operator arrives at the same one.

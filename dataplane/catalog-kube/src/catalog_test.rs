@@ -554,3 +554,6 @@ async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
     assert_eq!(server.object(&format!("{SHARDS}/clicks-1")), Value::Null);
     assert_eq!(server.object(&path)["metadata"]["finalizers"], json!([]));
 }
+
+#[path = "import_test.rs"]
+mod import;

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::objects::{Change, Event, Objects, without_managed_fields};
+use crate::objects::{Change, Event, Objects, compact};
 use crate::with_causes;
 use crate::writes::{Kind, Verb, Write};
 
@@ -199,7 +199,7 @@ where
             };
         }
     };
-    let object = without_managed_fields(written.map_err(write_error)?);
+    let object = compact(written.map_err(write_error)?);
     if let Some(version) = object.resource_version() {
         versions.insert(key, version);
     }

@@ -206,7 +206,18 @@ impl KubernetesCatalog {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
             let view = self.shared.view();
-            let orphaned = projection::orphaned(&view.objects, object);
+            let snapshot = self.shared.newest.load();
+            let name = view.name_of.get(object).filter(|name| {
+                !view.inconsistent.contains(*name)
+                    && view.object_of_stream(name).as_deref() == Some(object)
+            });
+            let visible = name.and_then(|name| Some(snapshot.streams.get(name)?.shards.len()));
+            // The usual case: the snapshot has all objects. It parses none of them.
+            let orphaned = if visible == Some(view.objects.shards_of(object).count()) {
+                Vec::new()
+            } else {
+                projection::orphaned(&view.objects, object)
+            };
             let writes = orphaned.into_iter().map(|name| Write {
                 kind: Kind::Shard,
                 name,

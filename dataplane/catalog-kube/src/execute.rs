@@ -12,15 +12,13 @@ use crate::writes::{Kind, Verb, Write};
 
 /// Writes of one stage that are in flight. etcd commits them with one fsync.
 const CONCURRENT_WRITES_MAX: usize = 16;
+/// The same, while nothing else runs in the namespace.
+const CONCURRENT_IMPORTS_MAX: usize = 48;
 
 /// The writes to one object, in order.
 type Chain = Vec<Write>;
 
-/// Groups `writes` into stages. The chains of a stage may run in any order: they are neighbours that write `Shard` objects, and
-/// either all or none of them close their shard. Pure.
-///
-/// The first creation runs alone. Of two processes that plan the same shards, one then stops before it has written any.
-pub(crate) fn stages(writes: Vec<Write>) -> Vec<Vec<Chain>> {
+fn chains(writes: Vec<Write>) -> Vec<Chain> {
     let mut chains = Vec::<Chain>::new();
     for write in writes {
         match chains.last_mut() {
@@ -30,6 +28,15 @@ pub(crate) fn stages(writes: Vec<Write>) -> Vec<Vec<Chain>> {
             _ => chains.push(vec![write]),
         }
     }
+    chains
+}
+
+/// Groups `writes` into stages. The chains of a stage may run in any order: they are neighbours that write `Shard` objects, and
+/// either all or none of them close their shard. Pure.
+///
+/// The first creation runs alone. Of two processes that plan the same shards, one then stops before it has written any.
+pub(crate) fn stages(writes: Vec<Write>) -> Vec<Vec<Chain>> {
+    let chains = chains(writes);
     let is_closing = |write: &Write| match &write.verb {
         Verb::PatchStatus(body) => !body["status"]["closedAt"].is_null(),
         _ => false,
@@ -53,7 +60,7 @@ impl Shared {
     /// Executes writes one after the other.
     pub(crate) async fn execute(&self, mut planned: Planned) -> Result<(), WriteError> {
         for write in planned.writes {
-            self.execute_stage(vec![vec![write]], &mut planned.versions)
+            self.execute_stage(vec![vec![write]], &mut planned.versions, 1)
                 .await?;
         }
         Ok(())
@@ -62,9 +69,20 @@ impl Shared {
     /// Executes writes in their [`stages`].
     pub(crate) async fn execute_in_stages(&self, mut planned: Planned) -> Result<(), WriteError> {
         for stage in stages(planned.writes) {
-            self.execute_stage(stage, &mut planned.versions).await?;
+            self.execute_stage(stage, &mut planned.versions, CONCURRENT_WRITES_MAX)
+                .await?;
         }
         Ok(())
+    }
+
+    /// For the shards of a stream that no process sees yet.
+    pub(crate) async fn execute_in_any_order(
+        &self,
+        mut planned: Planned,
+    ) -> Result<(), WriteError> {
+        let chains = chains(planned.writes);
+        self.execute_stage(chains, &mut planned.versions, CONCURRENT_IMPORTS_MAX)
+            .await
     }
 
     /// A conflict ends only its chain. After a failure no further chain starts, because each may wait for a deadline. The
@@ -73,6 +91,7 @@ impl Shared {
         &self,
         chains: Vec<Chain>,
         versions: &mut Versions,
+        concurrent_max: usize,
     ) -> Result<(), WriteError> {
         let has_failed = AtomicBool::new(false);
         let mut running = Vec::new();
@@ -81,7 +100,7 @@ impl Shared {
             let own = versions.get(&key).map(|version| (key, version.clone()));
             running.push(self.execute_chain(chain, HashMap::from_iter(own), &has_failed));
         }
-        let mut running = stream::iter(running).buffer_unordered(CONCURRENT_WRITES_MAX);
+        let mut running = stream::iter(running).buffer_unordered(concurrent_max);
         let (mut events, mut result) = (Vec::new(), Ok(()));
         while let Some((responses, written, outcome)) = running.next().await {
             events.extend(responses);

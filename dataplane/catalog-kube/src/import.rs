@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use anabranch_catalog::{Catalog as _, CatalogError};
 use anabranch_crds::{DataStream, labels};
-use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Shard, Snapshot, Stream, StreamStatus,
 };
+use anabranch_domain::{SequenceNumber, ShardId};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -17,6 +17,8 @@ use super::{KnownNames, KubernetesCatalog, NewStreamDefaults, Role, View, render
 use crate::client::{Planned, WriteError};
 use crate::create_stream::add_finalizer;
 use crate::writes::{Kind, Names, Verb, Write, shard_object, writes};
+
+const BATCH_SHARDS: usize = 256;
 
 impl KubernetesCatalog {
     /// Gives the `DataStream` with the name of `stream` its shards and consumers. Without such an object, it creates one as
@@ -54,59 +56,101 @@ impl KubernetesCatalog {
             WriteError::Failed(failure) => unavailable(&failure),
         };
         self.shared.execute(creation).await.map_err(conflict)?;
-        let planned = {
-            let view = self.shared.view();
-            let object = view.object_of(&stream.name);
-            let object = object.ok_or_else(|| unavailable("its DataStream was deleted"))?;
-            if view.is_initialized(&object.name_any()) {
-                return Ok(());
-            }
-            let names = KnownNames::of(&view, &self.shared.config);
-            Planned::on(
-                &view.objects,
-                members(&view, &names, object, &after, &stream),
-            )
-        };
-        self.shared
-            .execute_in_stages(planned)
-            .await
-            .map_err(conflict)
+        // In batches: the requests and responses of all shards would take five times the memory of their objects.
+        let shards: Vec<_> = stream.shards.values().map(|it| &**it).collect();
+        let steps = [Step::Finalizer].into_iter();
+        let steps = steps.chain(shards.chunks(BATCH_SHARDS).map(Step::Shards));
+        for step in steps.chain([Step::Status]) {
+            let planned = {
+                let view = self.shared.view();
+                let object = view.object_of(&stream.name);
+                let object = object.ok_or_else(|| unavailable("its DataStream was deleted"))?;
+                if view.is_initialized(&object.name_any()) {
+                    return Ok(());
+                }
+                let names = KnownNames::of(&view, &self.shared.config);
+                let writes = match step {
+                    Step::Finalizer => add_finalizer(object).into_iter().collect(),
+                    Step::Shards(shards) => shard_writes(&view, &names, object, &stream, shards),
+                    Step::Status => last_writes(&view, &names, object, &after, &stream),
+                };
+                Planned::on(&view.objects, writes)
+            };
+            let written = match step {
+                Step::Shards(_) => self.shared.execute_in_any_order(planned).await,
+                Step::Finalizer | Step::Status => self.shared.execute(planned).await,
+            };
+            written.map_err(conflict)?;
+        }
+        Ok(())
     }
 }
 
-fn members(
+/// Each is complete before the next begins.
+#[derive(Clone, Copy)]
+enum Step<'a> {
+    Finalizer,
+    Shards(&'a [&'a Shard]),
+    Status,
+}
+
+fn write(object: &DataStream, kind: Kind, name: &str, verb: Verb) -> Write {
+    Write {
+        kind,
+        name: name.to_owned(),
+        stream: object.name_any(),
+        verb,
+    }
+}
+
+/// A status cannot be written with the creation of its object. So an archived shard has its times in the spec.
+fn shard_writes(
+    view: &View,
+    names: &dyn Names,
+    object: &DataStream,
+    stream: &Stream,
+    shards: &[&Shard],
+) -> Vec<Write> {
+    let (owner, pool) = (object.name_any(), names.pool(&object.name_any()));
+    let mut all = Vec::new();
+    for shard in shards {
+        let name = shard_object(&owner, shard);
+        let closed_at = shard.closed_at().filter(|at| {
+            let ending = SequenceNumber::ending(shard.created, shard.id, *at);
+            shard.archive.is_some() && shard.ending_sequence_number() == Some(ending)
+        });
+        if view.objects.shards.get(&name).is_none() {
+            let mut spec =
+                rendering::new_shard_spec(shard, &owner, &stream.name, stream.uid, &pool);
+            if let Some(closed_at) = closed_at {
+                spec["archive"]["closedAt"] = json!(rendering::time(closed_at));
+                spec["archive"]["openedAt"] = json!(shard.opened_at.map(rendering::time));
+            }
+            let verb = Verb::Create(json!({ "spec": spec }));
+            all.push(write(object, Kind::Shard, &name, verb));
+        }
+        if closed_at.is_none() {
+            let verb = Verb::PatchStatus(json!({ "status": rendering::shard_status(shard) }));
+            all.push(write(object, Kind::Shard, &name, verb));
+        }
+    }
+    all
+}
+
+fn last_writes(
     view: &View,
     names: &dyn Names,
     object: &DataStream,
     catalog: &Snapshot,
     stream: &Stream,
 ) -> Vec<Write> {
-    let (owner, pool) = (object.name_any(), names.pool(&object.name_any()));
-    let write = |kind, name: &str, verb| Write {
-        kind,
-        name: name.to_owned(),
-        stream: owner.clone(),
-        verb,
-    };
-    let mut all: Vec<_> = add_finalizer(object).into_iter().collect();
-    for shard in stream.shards.values() {
-        let name = shard_object(&owner, shard);
-        if view.objects.shards.get(&name).is_none() {
-            let spec = rendering::new_shard_spec(shard, &owner, &stream.name, stream.uid, &pool);
-            all.push(write(
-                Kind::Shard,
-                &name,
-                Verb::Create(json!({ "spec": spec })),
-            ));
-        }
-        let status = json!({ "status": rendering::shard_status(shard) });
-        all.push(write(Kind::Shard, &name, Verb::PatchStatus(status)));
-    }
+    let (owner, mut all) = (object.name_any(), Vec::new());
     let consumers = stream.consumers.values();
     for consumer in consumers.filter(|it| it.status != ConsumerStatus::Deleting) {
         let name = names.consumer(&owner, consumer.name.as_str());
         let exists = view.objects.consumers.get(&name).is_some();
         all.push(write(
+            object,
             Kind::Consumer,
             &name,
             consumer_write(consumer, &owner, exists),
@@ -120,7 +164,7 @@ fn members(
     // The restored shards stay, whatever number the manifest has.
     status["appliedShards"] = json!(object.spec.shards);
     let status = Verb::PatchStatus(json!({ "status": status }));
-    all.push(write(Kind::Stream, &owner, status));
+    all.push(write(object, Kind::Stream, &owner, status));
     all
 }
 

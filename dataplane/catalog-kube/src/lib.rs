@@ -64,7 +64,9 @@ use anabranch_domain::{PodName, ShardId, StreamName};
 use anabranch_process::Clock;
 use arc_swap::{ArcSwap, ArcSwapOption};
 pub use archives::Archiving;
-pub use bucket_state::{BucketState, BucketStateError, BucketStates, RunningRestore};
+pub use bucket_state::{
+    BucketState, BucketStateError, BucketStates, RestoreRequest, RunningRestore,
+};
 pub use cached::CatalogObjects;
 pub use error_text::with_causes;
 use futures_util::future::BoxFuture;
@@ -425,13 +427,16 @@ impl Shared {
 }
 
 fn with_current_stream(view: &View, object: &str, snapshot: &Snapshot) -> Option<Snapshot> {
-    let stream = match projection::stream(&view.objects, object) {
+    let mut stream = match projection::stream(&view.objects, object) {
         Ok(stream) => stream,
         Err(invalid) => {
             warn!(%invalid, "invalid custom resource, using its previous version");
             return None;
         }
     };
+    if let Some(before) = snapshot.streams.get(&stream.name) {
+        projection::share_shards(before, &mut stream);
+    }
     match snapshot.with_stream(stream) {
         Ok(next) => Some(next),
         // Expected between two writes of a stream's creation. The next event resolves it.

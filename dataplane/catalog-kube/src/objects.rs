@@ -4,7 +4,9 @@
 //! does not restore a deleted object. Only a complete list replaces newer versions, because a restore of etcd takes them
 //! back. This module does not interpret the objects.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use anabranch_crds::{DataStream, Reshard, Shard, StreamConsumer};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -63,9 +65,9 @@ impl DeletedUids {
 /// Objects of one kind that belong to `DataStream` objects.
 #[derive(Debug, Clone)]
 pub(crate) struct Members<T> {
-    all: Kind<T>,
-    /// Names by `DataStream` object, so that the cost of a change does not depend on the number of streams.
-    by_stream: BTreeMap<String, BTreeSet<String>>,
+    all: Kind<Arc<T>>,
+    /// The same by `DataStream` object, so that the cost of a change does not depend on the number of streams.
+    by_stream: BTreeMap<String, Kind<Arc<T>>>,
 }
 
 impl<T> Default for Members<T> {
@@ -183,34 +185,34 @@ impl<T: kube::Resource<DynamicType = ()>> Members<T> {
             self.by_stream.clear();
             for (name, object) in &self.all {
                 let members = self.by_stream.entry(stream_of(object).clone()).or_default();
-                members.insert(name.clone());
+                members.insert(name.clone(), Arc::clone(object));
             }
         }
         for name in names {
             if let Some(object) = self.all.get(&name) {
                 let members = self.by_stream.entry(stream_of(object).clone()).or_default();
-                members.insert(name);
+                members.insert(name, Arc::clone(object));
             }
         }
         touched
     }
 
     fn of(&self, stream: &str) -> impl Iterator<Item = &T> {
-        let names = self.by_stream.get(stream).into_iter().flatten();
-        names.filter_map(|name| self.all.get(name))
+        let members = self.by_stream.get(stream).into_iter().flatten();
+        members.map(|(_, object)| &**object)
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&T> {
-        self.all.get(name)
+        self.all.get(name).map(Arc::as_ref)
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
-        self.all.values()
+        self.all.values().map(Arc::as_ref)
     }
 }
 
-fn apply<T: kube::Resource<DynamicType = ()>>(
-    kind: &mut Kind<T>,
+fn apply<T: kube::Resource<DynamicType = ()>, V: Borrow<T> + From<T>>(
+    kind: &mut Kind<V>,
     change: Change<T>,
     stream_of: impl Fn(&T) -> String,
 ) -> BTreeSet<String> {
@@ -220,25 +222,25 @@ fn apply<T: kube::Resource<DynamicType = ()>>(
             let name = object.name_any();
             if kind
                 .get(&name)
-                .is_none_or(|known| is_newer(&*object, known))
+                .is_none_or(|known| is_newer(&*object, known.borrow()))
             {
                 touched.insert(stream_of(&object));
-                if let Some(before) = kind.insert(name, *object) {
-                    touched.insert(stream_of(&before));
+                if let Some(before) = kind.insert(name, V::from(*object)) {
+                    touched.insert(stream_of(before.borrow()));
                 }
             }
         }
         Change::Deleted(object) => {
-            touched.extend(remove(kind, object.meta()).map(|removed| stream_of(&removed)));
+            touched.extend(remove(kind, object.meta()).map(|it| stream_of(it.borrow())));
         }
         Change::DeletedUnreadable(meta) => {
-            touched.extend(remove(kind, &meta).map(|removed| stream_of(&removed)));
+            touched.extend(remove(kind, &meta).map(|it| stream_of(it.borrow())));
         }
         Change::Replaced {
             objects,
             unreadable,
         } => {
-            touched.extend(kind.values().map(&stream_of));
+            touched.extend(kind.values().map(|it| stream_of(it.borrow())));
             touched.extend(objects.iter().map(&stream_of));
             let mut all = Kind::new();
             for name in unreadable {
@@ -247,24 +249,32 @@ fn apply<T: kube::Resource<DynamicType = ()>>(
                 }
             }
             // If an object was written after the list was made, the watch reports that next.
-            all.extend(objects.into_iter().map(|it| (it.name_any(), it)));
+            all.extend(objects.into_iter().map(|it| (it.name_any(), V::from(it))));
             *kind = all;
         }
     }
     touched
 }
 
-/// Drops `metadata.managedFields`, which nothing here reads. It takes most of the memory of a `Shard`, and every process
-/// keeps all shards of its namespace until they expire.
-pub(crate) fn without_managed_fields<T: kube::Resource>(mut object: T) -> T {
+/// Drops `metadata.managedFields` and the labels of a `Shard`, which nothing here reads. They take most of its memory, and every
+/// process keeps all shards of its namespace until they expire.
+pub(crate) fn compact<T: kube::Resource<DynamicType = ()>>(mut object: T) -> T {
     object.meta_mut().managed_fields = None;
+    if T::kind(&()) == "Shard" {
+        object.meta_mut().labels = None;
+    }
     object
 }
 
 /// Removes an object by name and UID. A newer object with the same name stays.
-fn remove<T: kube::Resource<DynamicType = ()>>(kind: &mut Kind<T>, meta: &ObjectMeta) -> Option<T> {
+fn remove<T: kube::Resource<DynamicType = ()>, V: Borrow<T>>(
+    kind: &mut Kind<V>,
+    meta: &ObjectMeta,
+) -> Option<V> {
     let name = meta.name.as_ref()?;
-    let known = kind.get(name).filter(|known| known.uid() == meta.uid);
+    let known = kind
+        .get(name)
+        .filter(|known| V::borrow(known).uid() == meta.uid);
     known?;
     kind.remove(name)
 }

@@ -22,7 +22,8 @@ use anabranch_domain::catalog::{
 };
 use anabranch_domain::tiering::Archive;
 use anabranch_domain::{
-    HashKey, HashKeyRange, PodName, ShardId, ShardUid, StreamName, StreamUid, Timestamp,
+    HashKey, HashKeyRange, PodName, SequenceNumber, ShardId, ShardUid, StreamName, StreamUid,
+    Timestamp,
 };
 use imbl::OrdMap;
 use kube::ResourceExt;
@@ -156,6 +157,22 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
     })
 }
 
+/// Takes the unchanged shards from `before`. Each task keeps a snapshot, and would otherwise keep a copy of all closed shards.
+pub(crate) fn share_shards(before: &Stream, stream: &mut Stream) {
+    let mut shared = before.shards.clone();
+    for id in before.shards.keys() {
+        if !stream.shards.contains_key(id) {
+            shared.remove(id);
+        }
+    }
+    for (id, shard) in &stream.shards {
+        if before.shards.get(id) != Some(shard) {
+            shared.insert(*id, Arc::clone(shard));
+        }
+    }
+    stream.shards = shared;
+}
+
 fn lost_shards(lost: &anabranch_crds::data_stream::LostShards) -> Option<LostShards> {
     Some(LostShards {
         restore: u64::from_str_radix(&lost.restore, 16).ok()?,
@@ -177,7 +194,7 @@ struct Shards {
 /// A `Shard` object, parsed.
 struct ParsedShard {
     shard: Shard,
-    closed: Option<(anabranch_domain::SequenceNumber, Timestamp)>,
+    closed: Option<(SequenceNumber, Timestamp)>,
     opened_at: Option<Timestamp>,
 }
 
@@ -257,19 +274,26 @@ fn parse_shard(object: &anabranch_crds::Shard) -> Result<ParsedShard, InvalidObj
     let parents = parents.map_err(|_| invalid("parents"))?;
     let replicas = spec.replicas.iter().filter(|_| spec.archive.is_none());
     let replicas: Result<Vec<PodName>, _> = replicas.map(|pod| pod.parse()).collect();
-    let status = object.status.clone().unwrap_or_default();
-    let closed = match (&status.closed_at, &status.ending_sequence_number) {
-        (Some(closed_at), Some(ending)) => {
+    let id = spec.shard_id.parse().map_err(|_| invalid("shardId"))?;
+    let status = object.status.as_ref();
+    let in_status = status.and_then(|it| it.closed_at.zip(it.ending_sequence_number.as_ref()));
+    let closed = match (
+        spec.archive.and_then(|it| it.closed_at).map(time),
+        in_status,
+    ) {
+        (Some(at), _) => Some((SequenceNumber::ending(time(spec.created), id, at), at)),
+        (None, Some((closed_at, ending))) => {
             let ending = ending
                 .parse()
                 .map_err(|_| invalid("status.endingSequenceNumber"))?;
-            Some((ending, time(*closed_at)))
+            Some((ending, time(closed_at)))
         }
-        _ => None,
+        (None, None) => None,
     };
+    let opened_at = spec.archive.and_then(|it| it.opened_at);
     Ok(ParsedShard {
         shard: Shard {
-            id: spec.shard_id.parse().map_err(|_| invalid("shardId"))?,
+            id,
             uid: spec.uid.parse::<ShardUid>().map_err(|_| invalid("uid"))?,
             created: time(spec.created),
             opened_at: None,
@@ -282,7 +306,7 @@ fn parse_shard(object: &anabranch_crds::Shard) -> Result<ParsedShard, InvalidObj
             archive: spec.archive.map(archive),
         },
         closed,
-        opened_at: status.opened_at.map(time),
+        opened_at: opened_at.or_else(|| status?.opened_at).map(time),
     })
 }
 

@@ -86,17 +86,20 @@ impl KubernetesCatalog {
         factors.collect()
     }
 
-    /// The voters of each shard of a stream, from the shard status.
+    /// The voters of each shard of a stream, from the shard status. An archived shard has none.
     pub fn reported_voters(&self, stream: &StreamName) -> BTreeMap<ShardId, Vec<PodName>> {
         let view = self.shared.view();
         let Some(object) = view.object_of_stream(stream) else {
             return BTreeMap::new();
         };
-        let voters = view.objects.shards_of(&object).filter_map(|it| {
-            let voters = &it.status.as_ref()?.voters;
-            let voters = voters.iter().filter_map(|pod| pod.parse().ok());
-            Some((it.spec.shard_id.parse().ok()?, voters.collect()))
-        });
+        let shards = view.objects.shards_of(&object);
+        let voters = shards
+            .filter(|it| it.spec.archive.is_none())
+            .filter_map(|it| {
+                let voters = &it.status.as_ref()?.voters;
+                let voters = voters.iter().filter_map(|pod| pod.parse().ok());
+                Some((it.spec.shard_id.parse().ok()?, voters.collect()))
+            });
         voters.collect()
     }
 

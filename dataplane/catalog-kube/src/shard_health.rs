@@ -100,6 +100,10 @@ fn health_patch(status: &ShardStatus, update: &ShardHealthUpdate, now: Time) -> 
 /// Whether the stream is the same with either version of its shard. A new snapshot costs every process time in proportion
 /// to the size of the stream, and one pod changes the health of all its shards at once.
 pub(crate) fn differs_only_in_health(before: &Shard, after: &Shard) -> bool {
+    if after.spec.archive.is_some_and(|it| it.closed_at.is_some()) {
+        // The projection does not need its status.
+        return before.spec == after.spec;
+    }
     let mut before = before.clone();
     (before.metadata.resource_version).clone_from(&after.metadata.resource_version);
     if let (Some(before), Some(after)) = (&mut before.status, &after.status) {

@@ -19,7 +19,7 @@ use tokio::time::timeout_at;
 use tracing::{debug, warn};
 
 use super::{Role, Shared, account};
-use crate::objects::{Change, Event, without_managed_fields};
+use crate::objects::{Change, Event, compact};
 
 const KINDS: [&str; 5] = [
     "DataStream",
@@ -278,7 +278,7 @@ fn parsed<T: Resource<DynamicType = ()>>(
 ) -> Option<T> {
     let name = guarded.name_any();
     match guarded.0 {
-        Ok(object) => Some(without_managed_fields(object)),
+        Ok(object) => Some(compact(object)),
         Err(unreadable) => {
             warn!(kind, name, %unreadable, "ignored a custom resource that this release cannot parse");
             None

@@ -20,7 +20,9 @@ pub(super) struct StreamOccupancy {
 pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
     let mut places = shard_count_after_reshard(stream);
     let is_growing = places.is_none_or(|after| after > stream.open_shard_count());
-    let shards = stream.shards.values().map(|shard| {
+    // An archived shard is in no pool.
+    let shards = stream.shards.values().filter(|it| it.archive.is_none());
+    let shards = shards.map(|shard| {
         let occupancy = match shard.status {
             ShardStatus::Sealing | ShardStatus::Closed { .. } => Occupancy::Closed,
             // Merges must also work in a pool that has more shards than places.

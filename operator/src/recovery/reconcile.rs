@@ -137,7 +137,10 @@ impl RecoveryController {
             needs.extend(need.map(|need| (name, need)));
         }
         // Read after the volumes: a shard has its object before it has a log.
-        let (in_use, origins) = (self.catalog.shards_in_use(), self.catalog.shard_origins());
+        let in_use = self.catalog.shards_in_use();
+        let has_logs = volumes.logs().next().is_some();
+        let origins = has_logs.then(|| self.catalog.shard_origins());
+        let origins = origins.unwrap_or_default();
         let all_orphans = orphans(&volumes, &in_use, &origins);
         for running in streams.iter().filter(|_| volumes.older_pod().is_none()) {
             let name = running.object.name_any();

@@ -39,6 +39,8 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- /* glibc keeps freed memory for each thread. */}}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             - {name: ANABRANCH_WATCH, value: {{ .Values.operator.watch }}}
             # Settings of this namespace.
             {{- include "anabranch.settingsEnv" . | nindent 12 }}

@@ -40,8 +40,10 @@ impl Task {
                 });
             }
             StreamStatus::Creating => {
+                // The archived shards of a restored stream get no logs.
+                let with_logs = stream.shards.values().filter(|it| it.archive.is_none());
                 return Some(Self::Activate {
-                    shards: stream.shards.values().cloned().collect(),
+                    shards: with_logs.cloned().collect(),
                 });
             }
             StreamStatus::Active | StreamStatus::Updating => {}

@@ -97,7 +97,7 @@ pub struct LostShards {
 }
 
 /// A stream. Its shards, consumers and reshards are stored as separate objects.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stream {
     pub name: StreamName,
     /// Distinguishes the stream from earlier and later ones with the same name.

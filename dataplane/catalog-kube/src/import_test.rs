@@ -1,0 +1,111 @@
+//! What the closed shards of a restored stream cost.
+
+use anabranch_domain::backup::plan_restore;
+use anabranch_domain::catalog::{CreateStream, Shard, StreamMode};
+use anabranch_domain::tiering::Archive;
+use anabranch_domain::{ShardUid, StreamUid, Timestamp};
+
+use super::*;
+
+const OPEN: u128 = 100;
+
+/// Has three closed shards for each open one.
+fn restored_stream(account: &Account) -> Stream {
+    let create = CreateStream {
+        name: "clicks".parse().expect("a name"),
+        uid: StreamUid::from_bits(1),
+        mode: StreamMode::Provisioned,
+        shard_uids: (0..OPEN).map(ShardUid::from_bits).collect(),
+        tags: BTreeMap::new(),
+        max_record_size_kib: None,
+        warm_throughput_mibps: None,
+        record_distribution: None,
+    };
+    let (now, mut uids) = (Timestamp::from_secs(1_700_000_000), OPEN..);
+    let empty = Snapshot::new(account.clone(), Limits::unlimited());
+    let (backup, _) = empty.apply(&create.into(), now).expect("created");
+    let mut random = || uids.next().expect("endless");
+    let plan = plan_restore(&backup, &BTreeMap::new(), now, &mut random).expect("a plan");
+    let mut stream = Stream::clone(&plan.catalog.streams["clicks"]);
+    for shard in stream.shards.clone().values() {
+        let archived = Shard {
+            archive: plan.archived.get(&shard.uid).map(Archive::of),
+            ..Shard::clone(shard)
+        };
+        stream.shards.insert(shard.id, archived.into());
+    }
+    stream
+}
+
+async fn imported(server: &Server) -> (KubernetesCatalog, Stream) {
+    create_data_stream(server, &json!({}));
+    let catalog = catalog(server, Role::Operator);
+    list(&catalog, server);
+    let stream = restored_stream(&catalog.snapshot().account);
+    let defaults = NewStreamDefaults::default();
+    let imported = catalog.import_stream(&stream, &defaults).await;
+    imported.expect("imported");
+    (catalog, stream)
+}
+
+#[tokio::test]
+async fn a_closed_shard_takes_one_write_until_its_stream_is_active() {
+    let server = Server::default();
+    let (catalog, stream) = imported(&server).await;
+    let patches = || server.0.lock().expect("not poisoned").patches as u128;
+    catalog
+        .clear_replicas_of_archived_shards()
+        .await
+        .expect("no write");
+    // The finalizer and the status of the stream are the other two.
+    assert_eq!(patches(), OPEN + 2);
+    let described = |stream: &Stream| -> Vec<_> {
+        let shards = stream.shards.values();
+        shards
+            .map(|it| (it.uid, it.status, it.opened_at, it.archive))
+            .collect()
+    };
+    assert_eq!(
+        described(&catalog.snapshot().streams["clicks"]),
+        described(&stream)
+    );
+
+    let active = json!({ "status": { "phase": "Active" } });
+    server.handle(&Method::PATCH, &format!("{STREAMS}/clicks"), active);
+    list(&catalog, &server);
+    let (before, version) = (patches(), catalog.snapshot().version);
+    for _ in 0..2 {
+        catalog
+            .clear_replicas_of_archived_shards()
+            .await
+            .expect("written");
+    }
+    assert_eq!(
+        (patches() - before, catalog.snapshot().version),
+        (3 * OPEN, version)
+    );
+    assert_eq!(
+        server.object(&format!("{SHARDS}/clicks-0"))["status"]["phase"],
+        "Closed"
+    );
+    list(&catalog, &server);
+    assert_eq!(
+        described(&catalog.snapshot().streams["clicks"]),
+        described(&stream)
+    );
+}
+
+#[tokio::test]
+async fn snapshots_share_the_shards_that_have_not_changed() {
+    let server = Server::default();
+    let (catalog, _) = imported(&server).await;
+    let before = catalog.snapshot();
+    let tags = json!({ "spec": { "tags": { "team": "shop" } } });
+    server.handle(&Method::PATCH, &format!("{STREAMS}/clicks"), tags);
+    list(&catalog, &server);
+    let (before, after) = (
+        &before.streams["clicks"],
+        &catalog.snapshot().streams["clicks"],
+    );
+    assert!(before.tags != after.tags && before.shards.ptr_eq(&after.shards));
+}

@@ -1,7 +1,7 @@
 //! The backup of the operator's own namespace, and its restore (ADR 29).
 //!
 //! ```text
-//!  start      claims the prefix, or restores: before any controller runs       restore, restored_logs
+//!  start      claims the prefix, or restores: before any controller runs       request, restore, restored_logs
 //!  reconcile  shard pods ─► whether they may upload; rounds ─► restore points  installation, manifests, secrets
 //! ```
 //!
@@ -12,6 +12,7 @@ mod installation;
 mod manifests;
 mod options;
 mod reconcile;
+mod request;
 mod restore;
 mod restored_logs;
 mod secrets;

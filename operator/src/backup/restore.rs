@@ -11,15 +11,13 @@ use anabranch_catalog::{Catalog as _, PartialRestore};
 use anabranch_catalog_kube::{BucketState, NewStreamDefaults, RunningRestore};
 use anabranch_crds::{DesiredStream, Time};
 use anabranch_domain::Timestamp;
-use anabranch_domain::backup::{BackupStatus, Point, RestorePlan, plan_restore};
+use anabranch_domain::backup::{Point, RestorePlan, plan_restore};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::tiering::Archive;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::KeyFile;
 use anyhow::{Context as _, ensure};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
-use kube::api::ListParams;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -28,7 +26,6 @@ use super::reconcile::BackupController;
 use super::{manifests, secrets};
 
 const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
-const SHARD_PODS: &str = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
 
 fn time_text(time: Timestamp) -> String {
     Time::from_millis(time.as_millis())
@@ -49,25 +46,28 @@ fn with_archives(stream: &Stream, plan: &RestorePlan) -> Stream {
 }
 
 impl BackupController {
-    /// Chooses the point, unless there is nothing to restore. The owner of the prefix notices nothing yet.
-    pub(super) async fn begin_restore(&self, args: &BackupArgs) -> anyhow::Result<()> {
-        if self.state.get().await.restore.is_some() {
-            return Ok(());
-        }
-        if !self.is_empty().await? {
-            warn!("nothing is restored, because the namespace has shards or their volumes");
-            return Ok(());
-        }
+    /// `None` if there is nothing to restore. The owner of the prefix notices nothing yet. `is_new` says that no earlier start has
+    /// answered the request.
+    pub(super) async fn choose_point(
+        &self,
+        args: &BackupArgs,
+        is_new: bool,
+    ) -> anyhow::Result<Option<RunningRestore>> {
         let bucket = &self.bucket;
         if args.restore_to.is_none() && owners::list(bucket).await?.is_empty() {
             warn!(
                 url = bucket.url(),
                 "nothing is restored, because no installation has used the prefix"
             );
-            return Ok(());
+            return Ok(None);
         }
         let key = self.options.recovery_key.as_ref();
         let found = restore::find(bucket, args.restore_to, key).await?;
+        let has_streams = found.snapshot.streams.keys().any(|it| !it.is_internal());
+        ensure!(
+            has_streams || args.restore_to.is_some() || !is_new,
+            "the newest point has no streams, and may be from after their deletion: choose a point with restoreTo, or remove restore"
+        );
         self.check_settings(&found)?;
         self.check_keys(&found).await?;
         for stream in found.snapshot.streams.values() {
@@ -87,29 +87,12 @@ impl BackupController {
         survey.check(&found.snapshot).context(advice)?;
         let damage = restore::tails_to_chunks(bucket, &found.point, &survey, &|_| {}).await?;
         ensure!(damage.is_empty(), "{advice}: {}", damage.join(", "));
-        let restore = RunningRestore {
+        Ok(Some(RunningRestore {
             point: found.point.name,
             started_at: SystemClock.now(),
             seed: fastrand::u64(..),
             has_objects: false,
-        };
-        self.state.update(|it| it.restore = Some(restore)).await?;
-        Ok(())
-    }
-
-    /// The `ConfigMap` outlives the release. An installation that has lost everything must not write the newest points.
-    pub(super) async fn drop_stale_claim(&self) -> anyhow::Result<()> {
-        let state = self.state.get().await;
-        let (status, is_restoring) = (&state.report.status, state.restore.is_some());
-        let has_written = status.newest_point.is_some() && !status.is_superseded;
-        if has_written && !is_restoring && self.is_empty().await? {
-            warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
-            let forget = |it: &mut BucketState| {
-                (it.claim, it.report.status) = (None, BackupStatus::default());
-            };
-            self.state.update(forget).await?;
-        }
-        Ok(())
+        }))
     }
 
     /// An application may create its stream again before the restore does. The defaults would then expire the records.
@@ -157,15 +140,6 @@ impl BackupController {
             "the Secret {name} lacks encryption keys of the backup: add them, or delete it"
         );
         Ok(())
-    }
-
-    async fn is_empty(&self) -> Result<bool, kube::Error> {
-        let claims =
-            kube::Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), &self.namespace);
-        let claims = claims
-            .list_metadata(&ListParams::default().labels(SHARD_PODS))
-            .await?;
-        Ok(claims.items.is_empty() && self.catalog.shard_origins().is_empty())
     }
 
     fn check_settings(&self, found: &Found) -> anyhow::Result<()> {
@@ -249,6 +223,22 @@ impl BackupController {
             "restored the objects, creating the logs"
         );
         Ok(Some(plan))
+    }
+
+    /// Drops the shards that need no log. The operator keeps the plan until it stops.
+    pub(super) fn without_archives(&self, mut plan: RestorePlan) -> RestorePlan {
+        let catalog = self.catalog.snapshot();
+        for (name, stream) in plan.catalog.streams.clone() {
+            let mut stream = Stream::clone(&stream);
+            let imported = catalog.streams.get(&name).into_iter();
+            for shard in imported.flat_map(|it| it.shards.values()) {
+                if shard.archive.is_some() && plan.archived.remove(&shard.uid).is_some() {
+                    stream.shards.remove(&shard.id);
+                }
+            }
+            plan.catalog.streams.insert(name, stream.into());
+        }
+        plan
     }
 
     /// Until the prefix is taken over, only the hold keeps the point. If that has ended, the restore chooses again.

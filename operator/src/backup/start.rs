@@ -77,10 +77,7 @@ pub(crate) async fn start(
     };
     loop {
         let starting = async {
-            controller.drop_stale_claim().await?;
-            if args.restore_if_empty && controller.state.get().await.claim.is_none() {
-                controller.begin_restore(args).await?;
-            }
+            controller.answer_request(args).await?;
             let restored = controller.continue_restore(args).await?;
             let first = Claim::first(fastrand::u64(..));
             let claim = |state: &mut BucketState| state.claim = state.claim.or(Some(first));
@@ -89,7 +86,8 @@ pub(crate) async fn start(
         };
         match Box::pin(starting).await {
             Ok(restored) => {
-                controller.restored = restored.map(Arc::new);
+                controller.restored =
+                    restored.map(|plan| Arc::new(controller.without_archives(plan)));
                 return Ok(Some(controller));
             }
             Err(failure) => {

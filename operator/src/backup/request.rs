@@ -1,0 +1,125 @@
+//! Answers `objectStore.restore`: the restore begins, or the status says why not.
+//!
+//! **Invariant:** while a restore is refused, no point is written and none is deleted. The controllers run, because the streams
+//! that are in the way cannot be deleted without them.
+
+use std::collections::BTreeSet;
+
+use anabranch_backup::owners;
+use anabranch_catalog_kube::{BucketState, RestoreRequest};
+use anabranch_domain::backup::BackupStatus;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+use kube::api::ListParams;
+use tracing::warn;
+
+use super::options::BackupArgs;
+use super::reconcile::BackupController;
+
+const SHARD_PODS: &str = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
+const NAMED_MAX: usize = 5;
+
+impl BackupController {
+    pub(super) async fn answer_request(&self, args: &BackupArgs) -> anyhow::Result<()> {
+        self.drop_stale_claim().await?;
+        let state = self.state.get().await;
+        if state.restore.is_some() {
+            return Ok(());
+        }
+        let to = args.restore_to;
+        let request = args.restore_if_empty.then_some(RestoreRequest { to });
+        // The value may stay in the chart after its restore.
+        let is_new = request != state.restore_request || state.report.refused_restore.is_some();
+        let (mut running, mut refusal) = (None, None);
+        if request.is_some() && (is_new || state.claim.is_none()) {
+            match self.content().await? {
+                None => running = self.choose_point(args, is_new).await?,
+                Some(content) => refusal = is_new.then(|| refusal_text(&content)),
+            }
+        }
+        if let Some(refusal) = &refusal {
+            warn!(refusal, "nothing is restored");
+        }
+        let answer = |it: &mut BucketState| {
+            (it.restore_request, it.report.refused_restore) = (request, refusal);
+            if running.is_some() {
+                (it.restore, it.claim) = (running, None);
+                it.report.status = BackupStatus::default();
+            }
+        };
+        self.state.update(answer).await?;
+        Ok(())
+    }
+
+    /// Whether the rounds must wait, because their points would follow those that the user has asked for.
+    pub(super) async fn holds_back_points(&self) -> bool {
+        let state = self.state.get().await;
+        if state.report.refused_restore.is_none() {
+            return false;
+        }
+        match owners::list(&self.bucket).await {
+            // There is nothing to restore.
+            Ok(all) if all.is_empty() => {
+                let ended = self.state.update(|it| it.report.refused_restore = None);
+                ended.await.is_err()
+            }
+            // The rounds of another owner's prefix write nothing, and name that owner.
+            Ok(all) => all.last() == state.claim.as_ref(),
+            Err(failure) => {
+                warn!(%failure, "owners of the prefix not listed, retrying");
+                true
+            }
+        }
+    }
+
+    /// The `ConfigMap` outlives the release. An installation that has lost everything must not write the newest points.
+    async fn drop_stale_claim(&self) -> anyhow::Result<()> {
+        let state = self.state.get().await;
+        let (status, is_restoring) = (&state.report.status, state.restore.is_some());
+        let has_written = status.newest_point.is_some() && !status.is_superseded;
+        if has_written && !is_restoring && self.content().await?.is_none() {
+            warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
+            let forget = |it: &mut BucketState| {
+                (it.claim, it.report.status) = (None, BackupStatus::default());
+            };
+            self.state.update(forget).await?;
+        }
+        Ok(())
+    }
+
+    /// Names the objects that keep the namespace from being empty.
+    async fn content(&self) -> Result<Option<String>, kube::Error> {
+        let claims =
+            kube::Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), &self.namespace);
+        let of_shard_pods = ListParams::default().labels(SHARD_PODS);
+        let claims = claims.list_metadata(&of_shard_pods).await?;
+        let mut streams = self.catalog.data_streams();
+        streams.retain(|it| it.status.as_ref().is_some_and(|it| it.stream_uid.is_some()));
+        let streams: BTreeSet<_> = streams.iter().map(|it| it.name_any()).collect();
+        let shards = self.catalog.shard_origins().into_keys();
+        let mut all: Vec<_> = if streams.is_empty() {
+            shards.map(|it| format!("the Shards of {it}")).collect()
+        } else {
+            let streams = streams.iter();
+            streams.map(|it| format!("the DataStream {it}")).collect()
+        };
+        let claims = claims.iter().map(|it| it.name_any());
+        all.extend(claims.map(|it| format!("the PersistentVolumeClaim {it}")));
+        if all.len() > NAMED_MAX {
+            let more = all.split_off(NAMED_MAX).len();
+            all.push(format!("and {more} more"));
+        }
+        Ok((!all.is_empty()).then(|| all.join(", ")))
+    }
+}
+
+fn refusal_text(content: &str) -> String {
+    format!(
+        "nothing is restored and no restore point is written, because the namespace is not empty: it has {content}. To restore, stop the \
+         clients, delete all pipes, streams and volumes, and restart the operator. To keep them, remove objectStore.restore"
+    )
+}
+
+#[cfg(test)]
+#[path = "request_test.rs"]
+mod tests;

@@ -902,6 +902,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: MALLOC_ARENA_MAX, value: "2"}
             - {name: ANABRANCH_WATCH, value: AllNamespaces}
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}

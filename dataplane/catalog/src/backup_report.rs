@@ -80,7 +80,8 @@ impl BackupReport {
     pub fn state(&self, now: Timestamp) -> BackupState {
         if let Some(cause) = &self.refused_restore {
             let causes = [Some(cause.as_str()), self.status.last_error.as_deref()];
-            return BackupState::Behind(Vec::from_iter(causes.into_iter().flatten()).join("; "));
+            let causes: Vec<_> = causes.into_iter().flatten().collect();
+            return BackupState::Behind(causes.join("; "));
         }
         if let Some(loss) = self
             .status

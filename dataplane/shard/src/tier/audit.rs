@@ -51,6 +51,12 @@ pub(super) struct Audit {
     next_index: Option<u64>,
 }
 
+impl Audit {
+    pub(super) const fn is_running(&self) -> bool {
+        self.next_index.is_some()
+    }
+}
+
 /// Each shard has its time of day, so that restarts do not postpone its audit.
 fn next_audit(shard: ShardUid, now: Timestamp) -> Timestamp {
     let day = AUDIT_INTERVAL.as_millis();

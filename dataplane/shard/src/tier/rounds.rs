@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use super::audit::Audit;
 use super::lost::{Evidence, is_closed};
 use super::offload::NextTrim;
-use super::upload::{Stalled, Uploaded};
+use super::upload::{Stalled, Uploaded, has_local_records};
 use super::{Tier, TierError};
 use crate::{ShardHandle, ShardRegistry};
 
@@ -23,6 +23,8 @@ use crate::{ShardHandle, ShardRegistry};
 const CONCURRENCY: usize = 16;
 /// After so many failures, the bucket is probably down, and the other shards wait for the next round.
 const FAILURES_MAX: usize = 16;
+/// A closed shard without local records only needs its checks, so rounds leave it out for this long.
+const REST: Duration = Duration::from_mins(1);
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
@@ -52,6 +54,8 @@ pub(super) struct Progress {
     pub next_trim: Option<NextTrim>,
     audit: Audit,
     failure: Option<Failure>,
+    /// The start of its [`REST`].
+    rests_since: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug)]
@@ -62,6 +66,11 @@ struct Failure {
 }
 
 impl Progress {
+    pub(super) fn is_resting(&self, now: Timestamp) -> bool {
+        self.rests_since
+            .is_some_and(|it| (it..it.plus(REST)).contains(&now))
+    }
+
     /// The error, unless the first retry may still end it.
     pub(super) fn lasting_failure(&self) -> Option<&TierError> {
         let lasting = self.failure.as_ref().filter(|it| it.attempts > 1);
@@ -89,7 +98,14 @@ impl Tier {
         let usage = registry.store().usage().ok();
         let space = usage.map(|it| Space::of(it.disk_bytes, it.free_bytes, it.reserve_bytes));
         let (space, failures) = (space.unwrap_or(Space::Enough), AtomicUsize::new(0));
-        let steps = stream::iter(0..targets.len());
+        let due: Vec<_> = {
+            let progress = &self.lock().progress;
+            let is_resting = |shard| progress.get(&shard).is_some_and(|it| it.is_resting(now));
+            (0..targets.len())
+                .filter(|at| !is_resting(targets[*at].shard))
+                .collect()
+        };
+        let steps = stream::iter(due);
         let steps = steps.map(|at| self.step(registry, targets[at], (space, now), &failures));
         let (mut steps, mut round) = (steps.buffer_unordered(CONCURRENCY), Round::default());
         while let Some(step) = steps.next().await {
@@ -188,6 +204,11 @@ impl Tier {
         }
         if worked.is_ok() {
             progress.stalled = None;
+            let may_rest = !round.has_more
+                && !progress.audit.is_running()
+                && is_closed(shard.group())
+                && matches!(has_local_records(shard.group()).await, Ok(false));
+            progress.rests_since = may_rest.then_some(now);
         } else {
             progress.measure_stalled(&shard).await;
         }

@@ -714,6 +714,32 @@ fn entries_with_asynchronous_durability_are_uploaded_only_once_a_majority_has_sy
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_closed_shard_without_local_records_rests_and_is_still_audited() {
+    let server = Server::tiered().await;
+    let is_resting = || server.tier().lock().progress[&SHARD].is_resting(server.world.clock.now());
+    server
+        .shard()
+        .close(1, vec![ShardId::FIRST])
+        .await
+        .expect("closed");
+    server.settle().await;
+    assert!(!is_resting());
+    server.world.pass_ms(180_000);
+    server.settle().await;
+    assert!(is_resting());
+    server
+        .backend
+        .remove(&chunks_in(&server.backend)[1].to_string());
+    server.world.pass_ms(25 * 3_600_000);
+    server.settle().await;
+    assert!(
+        server.problems().contains("is missing"),
+        "{}",
+        server.problems()
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_close_of_an_archived_shard_needs_no_chunk() {
     let lost = Server::tiered().await;
     lost.world.pass_ms(120_000);

@@ -367,11 +367,11 @@ impl Backup {
             progress.attempted.pop_front();
         }
         progress.attempted.push_back(point.name);
-        let (mut encoder, encoded) = (std::mem::take(&mut progress.encoder), Arc::clone(&point));
+        let (mut encoder, shared) = (std::mem::take(&mut progress.encoder), Arc::clone(&point));
         let bytes;
         (bytes, progress.encoder) = self
             .bucket
-            .compute(move || (encoder.encode(&encoded), encoder))
+            .compute(move || (encoder.encode(&shared), encoder))
             .await;
         self.bucket.put(&name, bytes).await?;
         progress.attempted.clear();
@@ -395,14 +395,14 @@ impl Backup {
         let now = self.clock.now();
         let shards = {
             // If this round fails, the next check asks again.
-            let lost = &mut self.findings().resend_from;
+            let resend_from = &mut self.findings().resend_from;
             let mut shards = spans.wanted(streams, |stream, shard| {
                 let is_unchanged =
                     |(point, _): &(Arc<Point>, _)| is_unchanged(point, (stream, shard), round, now);
-                last.as_ref().is_some_and(is_unchanged) && !lost.contains_key(&shard.uid)
+                last.as_ref().is_some_and(is_unchanged) && !resend_from.contains_key(&shard.uid)
             });
             for shard in &mut shards {
-                shard.resend_from = lost.remove(&shard.uid);
+                shard.resend_from = resend_from.remove(&shard.uid);
             }
             shards
         };

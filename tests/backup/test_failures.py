@@ -141,6 +141,19 @@ def test_a_second_installation_is_refused_and_a_restore_supersedes_the_first(sit
     assert read(site.recover()) == [b"first", b"second"]
 
 
+def test_a_server_that_learns_of_a_restore_while_it_stops_remembers_it(site):
+    put(site.start(), b"first")
+    server = site.server
+    assert server.stop() == 0
+    server.extra_args = ["--object-store", site.url, "--backup-interval", "10m"]
+    server.start()
+    site.restore()
+    server.stop()
+    server.extra_args = []
+    with pytest.raises(RuntimeError, match="was restored elsewhere"):
+        server.start()
+
+
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_an_outdated_copy_of_the_data_directory_does_not_start(site, is_restored):
     kinesis = site.start()

@@ -178,9 +178,12 @@ impl ServerBackup {
 
     /// Writes the last point, after the last request.
     pub(super) async fn finish(&self, grace: Duration) {
-        if !matches!(timeout(grace, self.backup.now()).await, Ok(Ok(()))) {
-            warn!("stopping without a last restore point");
+        match timeout(grace, self.backup.now()).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => drop(self.server.stop_with(error).await),
+            Err(_) => {}
         }
+        warn!("stopping without a last restore point");
     }
 }
 

@@ -121,7 +121,7 @@ def test_closed_shards_live_without_replicas(site: Site) -> None:  # noqa: F811
         degraded = cluster.condition(name, "Degraded")
         assert degraded["status"] == "False"
         assert healthy[name]["status"] != "False" or degraded["lastTransitionTime"] == healthy[name]["lastTransitionTime"]
-        assert cluster.condition(name, "BackupCurrent")["status"] == "True"
+        cluster.until("the backup is current", lambda name=name: cluster.condition(name, "BackupCurrent")["status"] == "True")
     assert "some records exist only in" in cluster.try_upgrade("objectStore.url=").stderr
     cluster.stream("copy", 1, pool="shared")
     cluster.pipe("copier", {"stream": "three", "from": "TrimHorizon", "to": {"stream": {"name": "copy"}}})

@@ -62,10 +62,20 @@ async fn confirm(
         .known(known.uid)
         .ok_or("the pod has no replica of it")?;
     let mut end = shard.committed_end().await.map_err(|it| text(&it))?;
-    let has_last_entry = known.is_unchanged(&end)
+    let may_rewind = end.is_closed || known.is_internal;
+    // A chunk with a lost entry stops the uploads until a rewind, also if that entry has no records.
+    let has_last_entry = (!may_rewind && known.is_unchanged(&end))
         || (shard.has_end_of(&known.span).await).map_err(|it| text(&it))?;
+    let mut continuity = known.continuity(&end, has_last_entry);
+    // A take-over accepts a loss, but has no span that shows it. The leader alone would wait for a point, which waits for it.
+    if may_rewind
+        && known.span.end_index == 0
+        && shard.has_lost_chunks().await.map_err(|it| text(&it))?
+    {
+        continuity = Continuity::Rewound;
+    }
     let (mut backed_up, mut rewind) = (known.span.end_index, None);
-    match known.continuity(&end, has_last_entry) {
+    match continuity {
         Continuity::Continues => {}
         Continuity::Rewound => {
             shard.rechunk().await.map_err(|it| text(&it))?;

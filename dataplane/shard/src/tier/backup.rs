@@ -45,6 +45,18 @@ impl ShardHandle {
 
     /// The entries before this index are in chunks, or have expired. Lists the bucket unless this replica uploads the chunks.
     pub async fn chunked_end(&self) -> Result<u64, ReadError> {
+        Ok(self.compare_chunks().await??)
+    }
+
+    /// Whether a chunk has entries that the leader's log has lost.
+    pub(crate) async fn has_lost_chunks(&self) -> Result<bool, ReadError> {
+        match self.compare_chunks().await? {
+            Err(TierError::Diverged(_)) => Ok(true),
+            compared => Ok(compared.map(|_| false)?),
+        }
+    }
+
+    async fn compare_chunks(&self) -> Result<Result<u64, TierError>, ReadError> {
         self.load().await?;
         let tier = self.shared().tier.get();
         let tier = tier.ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
@@ -54,8 +66,8 @@ impl ShardHandle {
             .get(&self.uid())
             .and_then(|it| it.uploaded);
         Ok(match known.filter(|it| it.is_current(self.group())) {
-            Some(uploaded) => uploaded.end_index,
-            None => tier.list_uploaded(self.group()).await?.end_index,
+            Some(uploaded) => Ok(uploaded.end_index),
+            None => (tier.list_uploaded(self.group()).await).map(|it| it.end_index),
         })
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_backup::owners::{self, Owner};
 use anabranch_backup::{
     Backup, BackupError, BackupOptions, Claim, Installation, Resources, Survey, restore,
 };
@@ -109,8 +110,12 @@ impl Site {
         }
     }
 
-    /// A round of a new operator. Returns its time, or why it has no complete point.
     async fn point(self: &Arc<Self>) -> Result<Timestamp, BackupError> {
+        self.point_of(Claim::first(1)).await
+    }
+
+    /// A round of a new operator. Returns its time, or why it has no complete point.
+    async fn point_of(self: &Arc<Self>, claim: Claim) -> Result<Timestamp, BackupError> {
         self.0.world.pass_ms(1_000);
         let options = BackupOptions {
             interval: Duration::from_secs(10),
@@ -119,7 +124,7 @@ impl Site {
             name: String::new(),
         };
         let (bucket, clock) = (self.0.tier().bucket().clone(), self.0.world.clock.clone());
-        let backup = Backup::new(bucket, Claim::first(1), self.clone(), options, clock);
+        let backup = Backup::new(bucket, claim, self.clone(), options, clock);
         backup.now().await.map(|()| self.0.world.clock.now())
     }
 
@@ -265,6 +270,48 @@ async fn a_log_that_has_lost_only_its_close_does_not_continue() {
     fork.old.point().await.expect_err("partial");
     let refused = fork.old.shard(SHARD).append(records(&["late"])).await;
     refused.expect_err("the records of its children are missing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_closed_log_that_has_lost_only_entries_without_records_is_rewound() {
+    let fork = Fork::new().await;
+    // The entries of an election or a forced recovery do not advance the time either.
+    for site in [&fork.lost, &fork.old] {
+        site.0.world.set_ms(4_000_000);
+    }
+    fork.lost.close().await;
+    fork.lost.tier().await;
+    fork.lost.point().await.expect("complete");
+    let old = &fork.old;
+    let closed = old.shard(SHARD).close(2, vec![ShardId::FIRST]).await;
+    closed.expect("closed");
+    old.tier().await;
+    old.point().await.expect("complete");
+    old.tier().await;
+    assert_eq!(old.0.problems(), "");
+    let restored = old.restored(None).await;
+    assert_eq!(restored.expect("restored"), both(&fork.common.1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_take_over_with_old_volumes_and_a_split_the_backup_continues() {
+    for (has_chunks, new) in [(false, 2), (true, 0), (true, 9)] {
+        let fork = Fork::new().await;
+        fork.go_on(has_chunks).await;
+        let old = &fork.old;
+        let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
+        let (name, claimed_at) = (String::new(), Timestamp::EPOCH);
+        let claim = owners::take_over(old.0.tier().bucket(), 2, Owner { name, claimed_at }).await;
+        let claim = claim.expect("claimed");
+        old.tier().await;
+        assert_eq!(old.point_of(claim).await.is_err(), has_chunks);
+        old.close().await;
+        old.tier().await;
+        old.point_of(claim).await.expect("complete");
+        old.tier().await;
+        assert_eq!(old.0.problems(), "");
+        assert_eq!(old.restored(None).await.expect("restored"), both(&kept));
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -34,6 +34,8 @@ struct ServerState {
     concurrent_patch: Option<(String, Value)>,
     /// An object that another client changes after each request.
     contended: Option<String>,
+    /// Whether it drops `spec.archive`, as with the CRDs of `743f1a3`.
+    has_old_crds: bool,
     patches: usize,
 }
 
@@ -113,6 +115,9 @@ impl Server {
 impl ServerState {
     fn put(&mut self, path: String, mut object: Value) -> Value {
         self.version += 1;
+        if self.has_old_crds {
+            apply_merge_patch(&mut object, &json!({ "spec": { "archive": null } }));
+        }
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
         self.objects.insert(path, object.clone());
         object

@@ -9,7 +9,7 @@ use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Shard, Snapshot, Stream, StreamStatus,
 };
-use anabranch_domain::{SequenceNumber, ShardId};
+use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -81,6 +81,13 @@ impl KubernetesCatalog {
                 Step::Finalizer | Step::Status => self.shared.execute(planned).await,
             };
             written.map_err(conflict)?;
+            if let Step::Shards(shards) = step
+                && has_dropped_archive(&self.shared.view(), &stream, shards)
+            {
+                return Err(unavailable(
+                    "the definition of Shard lacks spec.archive.closedAt: apply the CRDs of this release",
+                ));
+            }
         }
         Ok(())
     }
@@ -104,6 +111,24 @@ fn write(object: &DataStream, kind: Kind, name: &str, verb: Verb) -> Write {
 }
 
 /// A status cannot be written with the creation of its object. So an archived shard has its times in the spec.
+fn closing_in_spec(shard: &Shard) -> Option<Timestamp> {
+    shard.closed_at().filter(|at| {
+        let ending = SequenceNumber::ending(shard.created, shard.id, *at);
+        shard.archive.is_some() && shard.ending_sequence_number() == Some(ending)
+    })
+}
+
+fn is_closed_in_spec(object: &anabranch_crds::Shard) -> bool {
+    object.spec.archive.is_some_and(|it| it.closed_at.is_some())
+}
+
+/// `helm install` keeps older CRDs, and the API server then drops the field without an error. The shard would never be closed.
+fn has_dropped_archive(view: &View, stream: &Stream, shards: &[&Shard]) -> bool {
+    let closed = shards.iter().filter(|it| closing_in_spec(it).is_some());
+    let mut objects = closed.filter_map(|it| view.shard(&stream.name, it.id));
+    objects.any(|(_, object)| !is_closed_in_spec(object))
+}
+
 fn shard_writes(
     view: &View,
     names: &dyn Names,
@@ -115,20 +140,20 @@ fn shard_writes(
     let mut all = Vec::new();
     for shard in shards {
         let name = shard_object(&owner, shard);
-        let closed_at = shard.closed_at().filter(|at| {
-            let ending = SequenceNumber::ending(shard.created, shard.id, *at);
-            shard.archive.is_some() && shard.ending_sequence_number() == Some(ending)
-        });
-        if view.objects.shards.get(&name).is_none() {
-            let mut spec =
-                rendering::new_shard_spec(shard, &owner, &stream.name, stream.uid, &pool);
-            if let Some(closed_at) = closed_at {
-                spec["archive"]["closedAt"] = json!(rendering::time(closed_at));
-                spec["archive"]["openedAt"] = json!(shard.opened_at.map(rendering::time));
-            }
-            let verb = Verb::Create(json!({ "spec": spec }));
-            all.push(write(object, Kind::Shard, &name, verb));
+        let closed_at = closing_in_spec(shard);
+        let mut spec = rendering::new_shard_spec(shard, &owner, &stream.name, stream.uid, &pool);
+        if let Some(closed_at) = closed_at {
+            spec["archive"]["closedAt"] = json!(rendering::time(closed_at));
+            spec["archive"]["openedAt"] = json!(shard.opened_at.map(rendering::time));
         }
+        let verb = match view.objects.shards.get(&name) {
+            None => Some(Verb::Create(json!({ "spec": spec }))),
+            Some(known) if closed_at.is_some() && !is_closed_in_spec(known) => Some(Verb::Patch(
+                json!({ "spec": { "archive": spec["archive"] } }),
+            )),
+            Some(_) => None,
+        };
+        all.extend(verb.map(|verb| write(object, Kind::Shard, &name, verb)));
         if closed_at.is_none() {
             let verb = Verb::PatchStatus(json!({ "status": rendering::shard_status(shard) }));
             all.push(write(object, Kind::Shard, &name, verb));

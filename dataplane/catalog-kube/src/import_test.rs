@@ -96,6 +96,31 @@ async fn a_closed_shard_takes_one_write_until_its_stream_is_active() {
 }
 
 #[tokio::test]
+async fn a_restore_waits_for_crds_that_keep_a_shard_closed() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let catalog = catalog(&server, Role::Operator);
+    list(&catalog, &server);
+    let stream = restored_stream(&catalog.snapshot().account);
+    let defaults = NewStreamDefaults::default();
+    server.0.lock().expect("not poisoned").has_old_crds = true;
+    for _ in 0..2 {
+        let refused = catalog.import_stream(&stream, &defaults).await;
+        let error = refused.expect_err("refused").to_string();
+        assert!(error.contains("apply the CRDs"), "{error}");
+        assert!(catalog.snapshot().streams.is_empty());
+    }
+    server.0.lock().expect("not poisoned").has_old_crds = false;
+    let imported = catalog.import_stream(&stream, &defaults).await;
+    imported.expect("imported");
+    let imported = &catalog.snapshot().streams["clicks"];
+    for shard in stream.shards.values() {
+        let found = &imported.shards[&shard.id];
+        assert_eq!((found.status, found.archive), (shard.status, shard.archive));
+    }
+}
+
+#[tokio::test]
 async fn snapshots_share_the_shards_that_have_not_changed() {
     let server = Server::default();
     let (catalog, _) = imported(&server).await;

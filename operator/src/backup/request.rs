@@ -33,7 +33,16 @@ impl BackupController {
         let (mut running, mut refusal) = (None, None);
         if request.is_some() && (is_new || state.claim.is_none()) {
             match self.content().await? {
-                None => running = self.choose_point(args, is_new).await?,
+                None => {
+                    if state.report.refused_restore.is_some() {
+                        // Its cause is gone, also if no point can be chosen. The request stays new.
+                        let reopen = |it: &mut BucketState| {
+                            (it.restore_request, it.report.refused_restore) = (None, None);
+                        };
+                        self.state.update(reopen).await?;
+                    }
+                    running = self.choose_point(args, is_new).await?;
+                }
                 Some(content) => refusal = is_new.then(|| refusal_text(&content)),
             }
         }

@@ -252,6 +252,21 @@ async fn a_refusal_ends_with_the_request() {
 }
 
 #[tokio::test]
+async fn a_refusal_ends_with_its_cause_also_if_no_point_can_be_chosen() {
+    let site = Site::emptied().await;
+    site.write_point(Claim::first(1), false).await;
+    site.create_volume();
+    site.start(RESTORE).await.expect("started");
+    site.objects().claims.clear();
+    for _ in 0..2 {
+        let error = site.start(RESTORE).await.expect_err("no point");
+        assert!(error.to_string().contains("has no streams"), "{error}");
+        let state = site.operator().await.state.get().await;
+        assert_eq!(state.report.refused_restore, None);
+    }
+}
+
+#[tokio::test]
 async fn a_request_without_a_backup_may_stay_in_the_values() {
     for is_empty in [true, false] {
         let (site, claim) = (Site::new(), Claim::first(1));

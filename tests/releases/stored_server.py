@@ -187,4 +187,6 @@ def write(release: str, folder: Path, scratch: Path) -> None:
             "iterator": k.iterator(kinesis, "expiring"),
         }
         server.kill()
+    # With it, a server would take the unpacked directory for a copy, and replace its shards.
+    (server.data_dir / "BIRTH").unlink(missing_ok=True)
     pack(release, "server", folder, facts, clock)

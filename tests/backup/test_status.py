@@ -13,7 +13,7 @@ from harness.bucket_proxy import BucketProxy, Fault
 from harness.buckets import Minio
 from harness.clock import Clock, needs_faketime
 
-CURRENT = r"\n\nNewest restore point: \d+ s ago\. Last full check: \d+ s ago\n$"
+CURRENT = r"\n\nNewest restore point: \d+ s ago\. Last check of object names and sizes: \d+ s ago\n$"
 
 
 def overview(site: Site) -> str:
@@ -37,7 +37,7 @@ def test_a_bucket_that_denies_one_kind_of_request_is_in_the_status_and_the_metri
         proxy.fault = lambda it: Fault.DENY if it.kind == "GET" else None
         site.env = minio.env(proxy.endpoint)
         put(site.start("--restore-window", "1s"), b"one")
-        warning = r"warning: Newest restore point: \d+ s ago\. Last full check: unknown\. .*AccessDenied"
+        warning = r"warning: Newest restore point: \d+ s ago\. Last check of object names and sizes: unknown\. .*AccessDenied"
         k.eventually(lambda: re.search(warning, overview(site)), what="the failing check")
         assert metric(site, "unchecked") == 1
 
@@ -51,7 +51,7 @@ def test_a_bucket_that_denies_one_kind_of_request_is_in_the_status_and_the_metri
             site.server.kill()
             site.server.start()
             k.eventually(lambda: metric(site, "failures_total") > 1, what="failed rounds")
-            assert "Last full check: unknown" in overview(site) and metric(site, "unchecked") == 1
+            assert "Last check of object names and sizes: unknown" in overview(site) and metric(site, "unchecked") == 1
 
 
 @needs_faketime

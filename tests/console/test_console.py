@@ -207,7 +207,7 @@ def test_the_newest_restore_point_is_shown_with_its_age_and_with_the_cause_of_a_
         k.client(server).create_stream(StreamName="orders", ShardCount=1)
         page.goto(f"{server.admin}/console/")
         line = page.get_by_role("listitem").filter(has_text="newest restore point")
-        expect(line).to_contain_text(re.compile(r"point \d.* ago, last full check \d.* ago"))
+        expect(line).to_contain_text(re.compile(r"point \d.* ago, object names and sizes checked \d.* ago"))
         expect(line.locator(".text-Warning")).to_have_count(0)
 
         bucket.rename(tmp_path / "gone")

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::findings::Findings;
-use crate::objects::{TAILS, last_tail_round, point_name, round_name};
+use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
 const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 
@@ -77,13 +77,13 @@ impl Chunked {
     /// `chunks` has the number of each shard.
     fn new(chunks: &[u64]) -> Self {
         let backend = Arc::new(Denying(MemoryBackend::new(), Mutex::default()));
-        backend.0.insert("catalogs/x", "x".into());
+        backend.0.insert("catalogs/x", encode("catalogs/x", &0));
         let mut shards = BTreeMap::new();
         for (shard, &end_index) in chunks.iter().enumerate() {
             for index in 0..end_index {
                 backend
                     .0
-                    .insert(&chunk(shard, index).to_string(), Bytes::new());
+                    .insert(&chunk(shard, index).to_string(), "x".into());
             }
             shards.insert(
                 chunk(shard, 0).shard,
@@ -106,6 +106,7 @@ impl Chunked {
                 shards,
                 behind: BTreeSet::new(),
                 complete_at: None,
+                earliest: None,
             },
             catalog: World::new(1, &Arc::new(TestClock(AtomicU64::new(0)))).catalog,
             checker: Checker::default(),
@@ -120,6 +121,8 @@ impl Chunked {
     async fn round(&mut self) {
         let (name, interval) = (&mut self.point.name, Duration::from_secs(10));
         (name.round, name.time) = (name.round + 1, name.time.plus(interval));
+        let name = point_name(*name);
+        self.backend.0.insert(&name, encode(&name, &0));
         let newest = (&self.point, &self.catalog);
         if let Some(checked) = self
             .checker
@@ -159,6 +162,83 @@ async fn a_lost_chunk_of_10_000_slow_shards_is_noticed_within_ten_minutes() {
 }
 
 #[tokio::test]
+async fn a_quick_check_names_a_chunk_or_a_tail_with_another_size() {
+    for name in [chunk(0, 1).to_string(), round_name(TAILS, 1, 2, "pod")] {
+        let mut site = Chunked::new(&[3]);
+        site.backend.0.insert(&name, "x".into());
+        site.round().await;
+        site.checker.postpone_survey(1_000);
+        for _ in 0..6 {
+            site.within(1, |it| it.loss.is_none()).await;
+        }
+        site.backend.0.insert(&name, Bytes::new());
+        site.within(6, |it| {
+            it.loss.as_ref().is_some_and(|it| it.contains(&name))
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn each_change_of_the_point_or_its_catalog_is_named_and_a_later_point_restores() {
+    let changes: [fn(&mut Vec<u8>); 4] = [
+        Vec::clear,
+        |it| it.truncate(it.len() - 1),
+        // The version.
+        |it| it[4] ^= 2,
+        |it| it[20] ^= 1,
+    ];
+    for (folder, change) in changes
+        .into_iter()
+        .flat_map(|it| [("points/", it), ("catalogs/", it)])
+    {
+        let mut site = Site::new();
+        site.append(3);
+        site.backup.now().await.unwrap();
+        let name = site.names(folder).remove(0);
+        let mut bytes = site.backend.objects()[&name].to_vec();
+        change(&mut bytes);
+        site.backend.insert(&name, bytes.into());
+        site.backup.check(&mut site.checker).await;
+        let loss = site.until(|_| true).await.loss.unwrap();
+        assert!(loss.contains(&name), "{loss}");
+        site.until(|it| it.loss.is_none()).await;
+        assert_eq!(site.restored(None).await.unwrap(), site.log());
+    }
+}
+
+#[tokio::test]
+async fn a_truncated_chunk_replaces_no_tail() {
+    let mut site = Site::new();
+    site.append(3);
+    site.round().await;
+    let (name, _) = build_chunk(&site.log(), None);
+    site.backend.insert(&name.to_string(), Bytes::new());
+    let tails = site.names("tails/");
+    for _ in 0..12 {
+        site.round().await;
+        site.backup.collector().collect(true).await.unwrap();
+    }
+    assert_eq!(site.names("tails/"), tails);
+    assert_eq!(site.restored(None).await.unwrap(), site.log());
+}
+
+#[tokio::test]
+async fn a_rehearsal_names_a_changed_chunk_of_the_lease_tables() {
+    let mut site = Site::new();
+    site.append(3);
+    site.round().await;
+    let (name, bytes) = build_chunk(&site.log(), None);
+    let mut changed = bytes.to_vec();
+    changed[12] ^= 1;
+    site.backend.insert(&name.to_string(), changed.into());
+    let found = restore::find(&site.bucket, None, None).await.unwrap();
+    let survey = Survey::of(&site.bucket, &found.point).await.unwrap();
+    let damage = restore::rehearse(&site.bucket, &found, &survey, &|_| ()).await;
+    assert!(damage.unwrap()[0].to_string().contains(&name.to_string()));
+}
+
+#[tokio::test]
 async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
     let mut random = Rng::with_seed(1);
     let counts = [0, 1, 2, 7, 30, 499, 500, 998, 999, 1_000, 1_001, 3_000];
@@ -169,7 +249,9 @@ async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
         let (mut site, mut expected) = (Chunked::new(&chunks), Vec::new());
         for (shard, &count) in chunks.iter().enumerate().filter(|it| *it.1 > 0) {
             let lost = chunk(shard, [0, count / 2, count - 1][random.usize(..3)]);
-            match random.u8(..5) {
+            match random.u8(..7) {
+                5 => site.backend.0.insert(&lost.to_string(), Bytes::new()),
+                6 => site.backend.0.insert(&lost.to_string(), "long".into()),
                 0 => drop(site.backend.0.remove(&lost.to_string())),
                 1 => site.backend.0.insert(&lost.lost_marker(), Bytes::new()),
                 2 => {

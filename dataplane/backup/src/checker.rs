@@ -1,4 +1,4 @@
-//! Looks for objects of the newest point that the bucket has lost.
+//! Looks for objects of the newest point that the bucket has lost. It reads the point and its catalog, but no records.
 //!
 //! A [`Survey`] decides, but reads the footers of many tails. So it runs as often as a budget allows, and early if a quick check
 //! misses an object that it has seen before. All pauses count rounds: at the default interval, a listing in each round costs $1.30
@@ -13,11 +13,11 @@ use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{ShardUid, with_causes};
 use tracing::warn;
 
-use crate::chunk_listing::{self, ListedChunks};
+use crate::chunk_listing;
 use crate::findings::Findings;
-use crate::objects::PAGE_NAMES;
+use crate::objects::{PAGE_NAMES, checked_body, point_name};
 use crate::tail_watch::TailWatch;
-use crate::{BackupError, Gap, Survey};
+use crate::{BackupError, Survey};
 
 /// Rounds between two checks, at least. A quick check gets one listing for each.
 const PAUSE_MIN: u64 = 6;
@@ -56,13 +56,17 @@ struct FailedSurvey {
     retry_round: u64,
 }
 
+/// See [`Findings::resend_from`].
+type ResendFrom = BTreeMap<ShardUid, u64>;
+
 /// The result of one check.
 #[derive(Debug, Default)]
 pub(crate) struct Checked {
     /// Why the catalog is unusable.
     lost_catalog: Option<String>,
-    /// To upload again.
-    gaps: Vec<Gap>,
+    /// Why the point is unusable. The next one replaces it.
+    lost_point: Option<String>,
+    resend_from: ResendFrom,
     error: Option<String>,
 }
 
@@ -90,7 +94,7 @@ impl Checker {
             checked.error = Some(failed.error.clone());
         } else {
             match self.survey(bucket, (point, catalog), interval).await {
-                Ok(gaps) => (checked.gaps, self.failed_survey) = (gaps, None),
+                Ok(from) => (checked.resend_from, self.failed_survey) = (from, None),
                 Err(error) => checked.error = Some(self.note_failed_survey(point, &error)),
             }
         }
@@ -106,14 +110,14 @@ impl Checker {
 
     /// A check that has failed ends no earlier finding.
     pub(crate) fn report(&self, checked: Checked, findings: &mut Findings) {
-        if !checked.gaps.is_empty() {
-            let gaps = checked.gaps.iter().map(|it| (it.shard, it.indexes.start));
-            findings.resend_from = gaps.collect();
+        if !checked.resend_from.is_empty() {
+            findings.resend_from = checked.resend_from;
         }
         findings.lacks_catalog |= checked.lost_catalog.is_some();
         findings.full_check = self.full_check.or(findings.full_check);
         let damage = self.damage.as_ref().map(|(_, text)| text.clone());
-        let loss = (checked.lost_catalog.or(damage)).or_else(|| self.suspicion.clone());
+        let loss = checked.lost_catalog.or(damage).or(checked.lost_point);
+        let loss = loss.or_else(|| self.suspicion.clone());
         if checked.error.is_none() || loss.is_some() {
             findings.loss = loss;
         }
@@ -134,11 +138,9 @@ impl Checker {
         collected: &(dyn Fn() -> u64 + Sync),
         checked: &mut Checked,
     ) -> Result<(), BackupError> {
-        let read = bucket.get_range(&point.catalog, 0..1).await;
-        match read.map_err(BackupError::from) {
-            Err(error) if error.is_loss() => checked.lost_catalog = Some(error.to_string()),
-            read => drop(read?),
-        }
+        let lost_point = loss_of(bucket, &point_name(point.name)).await?;
+        checked.lost_point = lost_point.filter(|_| collected() <= point.name.round);
+        checked.lost_catalog = loss_of(bucket, &point.catalog).await?;
         // Only a survey knows what to expect.
         if self.full_check.is_none() {
             return Ok(());
@@ -146,8 +148,8 @@ impl Checker {
         let (generation, mut listings) = (point.name.claim.generation, 0);
         while listings == 0 || (listings < PAUSE_MIN / 2 && !self.tails.is_at_end()) {
             listings += 1;
-            if let Some(name) = self.tails.list_page(bucket, generation, collected).await? {
-                self.suspicion = Some(format!("the object {name} is missing in the bucket"));
+            if let Some(loss) = self.tails.list_page(bucket, generation, collected).await? {
+                self.suspicion = Some(loss.to_string());
             }
         }
         loop {
@@ -168,13 +170,15 @@ impl Checker {
         let batch = &wanted[..wanted.len().min(PAGE_NAMES)];
         let (listed, listings) = chunk_listing::list_first(bucket, batch).await?;
         self.next_shard = wanted.get(listed.len()).map(|it| it.0);
-        for (ListedChunks { coverage, .. }, (shard, indexes)) in listed.iter().zip(&wanted) {
-            let gap = coverage.first_gap(indexes.clone());
+        for (chunks, (shard, indexes)) in listed.iter().zip(&wanted) {
+            let gap = chunks.coverage.first_gap(indexes.clone());
             let index = gap.as_ref().map_or(indexes.end, |it| it.start);
             let before = self.chunked.insert(*shard, index);
             if gap.is_some() && Some(index) < before {
-                self.suspicion = Some(format!(
-                    "the chunk with the log entry {index} is missing in shards/{shard}"
+                let truncated = chunks.truncated.filter(|it| it.name.contains(index));
+                self.suspicion = Some(truncated.map_or_else(
+                    || format!("the chunk with the log entry {index} is missing in shards/{shard}"),
+                    |it| it.damage().to_string(),
                 ));
             }
         }
@@ -187,7 +191,7 @@ impl Checker {
         bucket: &Bucket,
         (point, catalog): (&Point, &Snapshot),
         interval: Duration,
-    ) -> Result<Vec<Gap>, BackupError> {
+    ) -> Result<ResendFrom, BackupError> {
         let round = point.name.round;
         let is_early = self.suspicion.is_some() && round >= self.early_survey;
         if round >= self.next_survey || is_early || self.is_overdue(point) {
@@ -199,16 +203,16 @@ impl Checker {
             self.next_recheck = round;
             self.remember(point, &survey);
             let suspicion = self.suspicion.take();
-            return Ok(self.note_gaps(catalog, survey, suspicion));
+            return Ok(self.note_gaps((point, catalog), &survey, suspicion));
         }
         let Some((shards, _)) = self.damage.as_ref().filter(|_| round >= self.next_recheck) else {
-            return Ok(Vec::new());
+            return Ok(ResendFrom::new());
         };
         let mut damaged = point.clone();
         damaged.shards.retain(|shard, _| shards.contains(shard));
         let survey = Survey::of(bucket, &damaged).await?;
         self.next_recheck = round + survey.listings;
-        Ok(self.note_gaps(catalog, survey, None))
+        Ok(self.note_gaps((point, catalog), &survey, None))
     }
 
     /// The error may have come at the end of the survey, so the pause doubles, up to about its cost.
@@ -236,15 +240,32 @@ impl Checker {
 
     fn note_gaps(
         &mut self,
-        catalog: &Snapshot,
-        survey: Survey,
+        (point, catalog): (&Point, &Snapshot),
+        survey: &Survey,
         suspicion: Option<String>,
-    ) -> Vec<Gap> {
+    ) -> ResendFrom {
         self.damage = survey.check(catalog).err().map(|error| {
-            let text = suspicion.map_or_else(|| error.to_string(), |it| format!("{it}: {error}"));
+            let error = error.to_string();
+            let text = match suspicion.filter(|it| !error.contains(it)) {
+                Some(suspicion) => format!("{suspicion}: {error}"),
+                None => error,
+            };
             (survey.gaps.iter().map(|it| it.shard).collect(), text)
         });
-        survey.gaps
+        // Without a gap, no entry needs a new tail. But the request makes the leader list its chunks, and replace this one.
+        let truncated = (survey.truncated.keys()).map(|it| (*it, point.shards[it].end_index));
+        let mut resend_from: ResendFrom = truncated.collect();
+        resend_from.extend(survey.gaps.iter().map(|it| (it.shard, it.indexes.start)));
+        resend_from
+    }
+}
+
+/// Why an object that this process has written is unusable. So another version is damage too.
+async fn loss_of(bucket: &Bucket, name: &str) -> Result<Option<String>, BackupError> {
+    match bucket.get(name).await {
+        Ok(bytes) => Ok(checked_body(name, &bytes).err().map(|it| it.to_string())),
+        Err(error) if error.is_damage() => Ok(Some(error.to_string())),
+        Err(error) => Err(error.into()),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use anabranch_bucket::{Bucket, CHUNKS_PAGE};
+use anabranch_bucket::{Bucket, CHUNKS_PAGE, ListedChunk};
 use anabranch_domain::ShardUid;
 use anabranch_domain::backup::Coverage;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
@@ -35,6 +35,25 @@ pub(crate) struct ListedChunks {
     pub coverage: Coverage,
     /// See [`last_chunks`].
     pub last: Vec<ChunkName>,
+    /// The first chunk of a wrong size whose entries no other chunk has.
+    pub truncated: Option<ListedChunk>,
+}
+
+fn first_uncovered(
+    mut chunks: impl Iterator<Item = ListedChunk>,
+    coverage: &Coverage,
+    wanted: &Range<u64>,
+) -> Option<ListedChunk> {
+    chunks.find(|ListedChunk { name, .. }| {
+        let indexes = name.first_index.max(wanted.start)..name.end_index.min(wanted.end);
+        !indexes.is_empty() && coverage.first_gap(indexes).is_some()
+    })
+}
+
+/// The names of the whole chunks, and the others.
+fn split_whole(chunks: Vec<ListedChunk>) -> (Vec<ChunkName>, Vec<ListedChunk>) {
+    let (whole, others): (Vec<_>, _) = chunks.into_iter().partition(ListedChunk::is_whole);
+    (whole.into_iter().map(|it| it.name).collect(), others)
 }
 
 /// Those of the sorted `chunks` that have the entry before `end`, or else those that end last before it.
@@ -126,12 +145,13 @@ async fn list_group(bucket: &Bucket, mut rest: &[Wanted]) -> Result<Group, Backu
 async fn list_page(bucket: &Bucket, wanted: &[Wanted]) -> Result<Vec<ListedChunks>, BackupError> {
     let after = ChunkName::after(wanted[0].0, wanted[0].1.start);
     let page = bucket.list(SHARDS, Some(&after), PAGE_NAMES).await?;
-    let mut by_shard = HashMap::<_, Vec<ChunkName>>::new();
+    let mut by_shard = HashMap::<_, Vec<ListedChunk>>::new();
     for object in &page {
         if let Some(lost) = ChunkName::of_lost_marker(&object.name) {
-            (by_shard.entry(lost.shard).or_default()).pop_if(|last| *last == lost);
-        } else if let Ok(chunk) = object.name.parse::<ChunkName>() {
-            by_shard.entry(chunk.shard).or_default().push(chunk);
+            (by_shard.entry(lost.shard).or_default()).pop_if(|last| last.name == lost);
+        } else if let Ok(name) = object.name.parse::<ChunkName>() {
+            let bytes = object.bytes;
+            (by_shard.entry(name.shard).or_default()).push(ListedChunk { name, bytes });
         }
     }
     let complete = wanted.iter().take_while(|(shard, _)| {
@@ -139,14 +159,14 @@ async fn list_page(bucket: &Bucket, wanted: &[Wanted]) -> Result<Vec<ListedChunk
         last.is_none_or(|it| it.name > folder && !it.name.starts_with(&folder))
     });
     let listed = complete.map(|(shard, indexes)| {
-        let mut chunks = by_shard.remove(shard).unwrap_or_default();
+        let (mut chunks, others) = split_whole(by_shard.remove(shard).unwrap_or_default());
         chunks.retain(|it| it.end_index > indexes.start);
+        let coverage = chunks.iter().map(|it| it.first_index..it.end_index);
+        let coverage = coverage.collect();
         ListedChunks {
             shard: *shard,
-            coverage: chunks
-                .iter()
-                .map(|it| it.first_index..it.end_index)
-                .collect(),
+            truncated: first_uncovered(others.into_iter(), &coverage, indexes),
+            coverage,
             last: last_chunks(chunks, indexes.end),
         }
     });
@@ -161,18 +181,19 @@ async fn list_shard(
     depth: Depth,
 ) -> Result<(ListedChunks, u64), BackupError> {
     let (mut coverage, mut from) = (Coverage::default(), wanted.start);
-    let (mut last, mut listings) = (Vec::new(), 0);
+    let (mut last, mut truncated, mut listings) = (Vec::new(), Vec::new(), 0);
     let mut may_skip = depth == Depth::Ends;
     while from < wanted.end {
-        let page = bucket.chunks(shard, from, CHUNKS_PAGE).await?;
-        (last, listings) = (
-            last_chunks([last, page.clone()].concat(), wanted.end),
-            listings + 1,
-        );
-        for chunk in &page {
+        let page = bucket.listed_chunks(shard, from, CHUNKS_PAGE).await?;
+        let page_end = page.get(CHUNKS_PAGE - 1).map(|it| it.name);
+        let (whole, others) = split_whole(page);
+        for chunk in &whole {
             coverage.add(chunk.first_index..chunk.end_index);
         }
-        let Some(last) = page.get(CHUNKS_PAGE - 1) else {
+        last = last_chunks([last, whole].concat(), wanted.end);
+        truncated.extend(others);
+        listings += 1;
+        let Some(last) = page_end else {
             break;
         };
         let (passed, left) = (
@@ -189,6 +210,7 @@ async fn list_shard(
     Ok((
         ListedChunks {
             shard,
+            truncated: first_uncovered(truncated.into_iter(), &coverage, &wanted),
             coverage,
             last,
         },

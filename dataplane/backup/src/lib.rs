@@ -39,6 +39,7 @@ mod secrets;
 mod survey;
 mod tail_watch;
 mod tails;
+mod verify;
 
 pub use anabranch_domain::backup::Claim;
 pub use error::BackupError;

@@ -170,7 +170,8 @@ pub(crate) fn with_header(name: &str, body: &[u8]) -> Bytes {
     parts.concat().into()
 }
 
-pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, BackupError> {
+/// The compressed JSON, if its checksum is right.
+pub(crate) fn checked_body<'a>(name: &str, bytes: &'a [u8]) -> Result<&'a [u8], BackupError> {
     let header = bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first);
     let (&version, rest) = header.ok_or_else(|| damaged(name, &"it has no header"))?;
     if version != VERSION {
@@ -180,8 +181,12 @@ pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T,
     let checked = rest.split_first_chunk();
     let checked = checked.filter(|(stored, body)| **stored == checksum(name, body));
     let (_, body) = checked.ok_or_else(|| damaged(name, &"its checksum is wrong"))?;
+    Ok(body)
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, BackupError> {
     let mut json = Vec::new();
-    zstd::Decoder::with_buffer(body)
+    zstd::Decoder::with_buffer(checked_body(name, bytes)?)
         .and_then(|decoder| decoder.take(JSON_BYTES_MAX).read_to_end(&mut json))
         .map_err(|error| damaged(name, &error))?;
     serde_json::from_slice(&json).map_err(|error| damaged(name, &error))

@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 use anabranch_bucket::{Bucket, Listed, build_chunk, decode_object};
 use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
 use anabranch_domain::tiering::ShardEnd;
-use anabranch_domain::{ShardUid, Timestamp};
+use anabranch_domain::{ShardUid, StreamName, Timestamp};
 use anabranch_store::entry::{Entry, HEADER_LEN};
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
 
 pub use crate::holds::{held_point, hold};
 use crate::objects::{self, CatalogObject};
-use crate::survey::{Depth, list_chunks};
+pub use crate::verify::{rehearse, verify};
 use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, RecoveryKey, Secrets, Survey};
 
 /// A new chunk takes no more entries at this size.
@@ -47,6 +48,16 @@ pub struct Found {
 }
 
 impl Found {
+    /// A stream that is encrypted, or was so within its retention period.
+    pub fn encrypted_stream(&self) -> Option<&StreamName> {
+        let stream = self.snapshot.streams.values().find(|stream| {
+            let horizon = trim_horizon(self.point.stopped_at(), stream.retention_hours);
+            let mut stops = stream.encryption_stops.times().iter();
+            stream.encryption.is_some() || stops.any(|it| it.plus(CLOCK_SKEW_MAX) >= horizon)
+        });
+        stream.map(|it| &it.name)
+    }
+
     /// Empties the internal shards whose chunks are of another history. Returns whether there are any.
     pub fn leave_out_foreign_state(&mut self, survey: &Survey) -> bool {
         let internal = self
@@ -202,7 +213,7 @@ pub async fn tails_to_chunks(
     Ok(damage)
 }
 
-fn batches(tails: &[Listed]) -> Vec<&[Listed]> {
+pub(crate) fn batches(tails: &[Listed]) -> Vec<&[Listed]> {
     let (mut batches, mut start, mut bytes) = (Vec::new(), 0, 0);
     for (at, tail) in tails.iter().enumerate() {
         bytes += tail.bytes;
@@ -217,7 +228,7 @@ fn batches(tails: &[Listed]) -> Vec<&[Listed]> {
     batches
 }
 
-async fn download(bucket: &Bucket, name: &str) -> Result<Vec<Entry>, BackupError> {
+pub(crate) async fn download(bucket: &Bucket, name: &str) -> Result<Vec<Entry>, BackupError> {
     let (bytes, name) = (bucket.get(name).await?, name.to_owned());
     Ok(bucket.compute(move || decode_object(&name, &bytes)).await?)
 }
@@ -269,7 +280,9 @@ pub fn chunk_entries<'a>(
         if next >= end {
             return Ok(None);
         }
-        let chunks = bucket.chunks(shard, next, CONCURRENT_REQUESTS).await?;
+        let chunks = bucket
+            .whole_chunks(shard, next, CONCURRENT_REQUESTS)
+            .await?;
         let Some(chunk) = chunks.iter().find(|chunk| chunk.first_index <= next) else {
             let text = format!("no object has the log entry {next} of shards/{shard}");
             return Err(BackupError::Incomplete(text));
@@ -278,28 +291,4 @@ pub fn chunk_entries<'a>(
         entries.retain(|entry| (next..end).contains(&entry.key().index));
         Ok(Some((entries, chunk.end_index)))
     })
-}
-
-/// Downloads all objects that have entries of `found`, and checks them. Returns their number.
-pub async fn verify(
-    bucket: &Bucket,
-    found: &Found,
-    progress: Progress<'_>,
-) -> Result<usize, BackupError> {
-    let survey = Survey::with_depth(bucket, &found.point, Depth::All).await?;
-    survey.check(&found.snapshot)?;
-    let mut count = survey.tails.len();
-    for tails in survey.tails.chunks(CONCURRENT_TRANSFERS) {
-        try_join_all(tails.iter().map(|tail| download(bucket, &tail.name))).await?;
-        progress(tails.iter().map(|tail| tail.bytes).sum());
-    }
-    for (shard, end) in &found.point.shards {
-        let chunks = list_chunks(bucket, *shard, end.start_index..end.end_index).await?;
-        for chunks in chunks.chunks(CONCURRENT_TRANSFERS) {
-            try_join_all(chunks.iter().map(|chunk| bucket.get_chunk(chunk))).await?;
-            progress(chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum());
-        }
-        count += chunks.len();
-    }
-    Ok(count)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use anabranch_bucket::{Block, Bucket, CHUNKS_PAGE, Listed};
+use anabranch_bucket::{Block, Bucket, CHUNKS_PAGE, Listed, ListedChunk};
 use anabranch_domain::ShardUid;
 use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
@@ -56,6 +56,8 @@ pub struct Survey {
     pub gaps: Vec<Gap>,
     /// Why tails that may fill the gaps are unusable.
     pub damage: Vec<String>,
+    /// For each shard, the first chunk of a wrong size that no other replaces. Tails may have its entries.
+    pub(crate) truncated: BTreeMap<ShardUid, ListedChunk>,
     /// Chunks that have other entries than the point. Their shards count as gaps.
     pub foreign: Vec<ChunkName>,
     /// For each tail, the entries that are not known to be those of the point.
@@ -97,8 +99,10 @@ impl Survey {
             shard,
             coverage,
             last,
+            truncated,
         } in listed
         {
+            survey.truncated.extend(truncated.map(|it| (shard, it)));
             let chain = Chain::new(&point.shards[&shard], coverage, last);
             if !chain.is_complete() {
                 survey.chunked.insert(shard, chain.chunked.clone());
@@ -218,6 +222,8 @@ impl Survey {
         let mut parts = vec![gap.describe(catalog)];
         let others = self.gaps.len() - 1;
         parts.extend((others > 0).then(|| format!("{others} more shards have gaps")));
+        let truncated = self.truncated.get(&gap.shard);
+        parts.extend(truncated.map(|it| it.damage().to_string()));
         parts.extend(self.damage.first().cloned());
         Err(BackupError::Incomplete(parts.join("; ")))
     }
@@ -250,7 +256,7 @@ impl Search<'_> {
     }
 }
 
-/// The chunks with entries in `indexes`.
+/// The whole chunks with entries in `indexes`.
 pub(crate) async fn list_chunks(
     bucket: &Bucket,
     shard: ShardUid,
@@ -258,7 +264,7 @@ pub(crate) async fn list_chunks(
 ) -> Result<Vec<ChunkName>, BackupError> {
     let (mut chunks, mut from) = (Vec::new(), indexes.start);
     while from < indexes.end {
-        let page = bucket.chunks(shard, from, CHUNKS_PAGE).await?;
+        let page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
         from = page
             .get(CHUNKS_PAGE - 1)
             .map_or(u64::MAX, |last| last.end_index);

@@ -46,6 +46,26 @@ impl Operation {
     }
 }
 
+/// A chunk, with the size that a listing has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListedChunk {
+    pub name: ChunkName,
+    pub bytes: u64,
+}
+
+impl ListedChunk {
+    /// Whether it has the size in its name. Otherwise it must not count as a copy of its entries.
+    pub fn is_whole(&self) -> bool {
+        self.bytes == u64::from(self.name.bytes)
+    }
+
+    /// For one that is not whole.
+    pub fn damage(&self) -> BucketError {
+        let reason = format!("it has {} bytes instead of {}", self.bytes, self.name.bytes);
+        BucketError::damaged(&self.name.to_string(), reason)
+    }
+}
+
 /// Clones share connections and counters.
 #[derive(Clone)]
 pub struct Bucket {
@@ -212,15 +232,30 @@ impl Bucket {
         index: u64,
         max: usize,
     ) -> Result<Vec<ChunkName>, BucketError> {
-        let mut chunks = self
-            .list_chunks(shard, index, max, |is_lost| !is_lost)
-            .await?;
-        chunks.retain(|(_, is_lost)| !is_lost);
-        Ok(chunks
-            .into_iter()
-            .take(max)
-            .map(|(chunk, _)| chunk)
-            .collect())
+        let listed = self.listed_chunks(shard, index, max).await?;
+        Ok(listed.into_iter().map(|it| it.name).collect())
+    }
+
+    /// As [`Self::chunks`], with their sizes.
+    pub async fn listed_chunks(
+        &self,
+        shard: ShardUid,
+        index: u64,
+        max: usize,
+    ) -> Result<Vec<ListedChunk>, BucketError> {
+        let listed = self.list_chunks(shard, index, max, |it| !it.1).await?;
+        Ok(listed.map(|it| it.0).collect())
+    }
+
+    /// As [`Self::chunks`], but only those that are [whole](ListedChunk::is_whole).
+    pub async fn whole_chunks(
+        &self,
+        shard: ShardUid,
+        index: u64,
+        max: usize,
+    ) -> Result<Vec<ChunkName>, BucketError> {
+        let listed = self.list_chunks(shard, index, max, |it| !it.1 && it.0.is_whole());
+        Ok(listed.await?.map(|it| it.0.name).collect())
     }
 
     /// As [`Self::chunks`], but with those that are [set aside](ChunkName::lost_marker), for which the flag is true. Of these,
@@ -231,36 +266,35 @@ impl Bucket {
         index: u64,
         max: usize,
     ) -> Result<Vec<(ChunkName, bool)>, BucketError> {
-        let mut chunks = self.list_chunks(shard, index, max, |_| true).await?;
-        chunks.truncate(max);
-        Ok(chunks)
+        let listed = self.list_chunks(shard, index, max, |_| true).await?;
+        Ok(listed.map(|(it, is_lost)| (it.name, is_lost)).collect())
     }
 
-    /// Lists one chunk more than `max` of those that count, because a marker follows its chunk.
+    /// The first `max` chunks that count. Lists one more, because a marker follows its chunk.
     async fn list_chunks(
         &self,
         shard: ShardUid,
         index: u64,
         max: usize,
-        counts: fn(bool) -> bool,
-    ) -> Result<Vec<(ChunkName, bool)>, BucketError> {
+        counts: fn(&(ListedChunk, bool)) -> bool,
+    ) -> Result<impl Iterator<Item = (ListedChunk, bool)> + use<>, BucketError> {
         let (folder, mut after) = (ChunkName::folder(shard), ChunkName::after(shard, index));
-        let (mut chunks, mut wanted) = (Vec::<(ChunkName, bool)>::new(), max.saturating_add(1));
+        let (mut chunks, mut wanted) = (Vec::<(ListedChunk, bool)>::new(), max.saturating_add(1));
         loop {
             let mut page = self.list(&folder, Some(&after), wanted).await?;
-            for Listed { name, .. } in &page {
-                if let Some(lost) = ChunkName::of_lost_marker(name) {
-                    chunks.pop_if(|last| last.0 == lost);
-                    chunks.push((lost, true));
-                } else if let Ok(chunk) = name.parse() {
-                    chunks.push((chunk, false));
+            for &Listed { ref name, bytes } in &page {
+                if let Some(name) = ChunkName::of_lost_marker(name) {
+                    chunks.pop_if(|last| last.0.name == name);
+                    chunks.push((ListedChunk { name, bytes }, true));
+                } else if let Ok(name) = name.parse() {
+                    chunks.push((ListedChunk { name, bytes }, false));
                 }
             }
             let is_full = page.len() == wanted;
-            let counted = chunks.iter().filter(|it| counts(it.1)).count();
+            let counted = chunks.iter().filter(|it| counts(it)).count();
             match page.pop() {
                 Some(last) if is_full && counted <= max => after = last.name,
-                _ => return Ok(chunks),
+                _ => return Ok(chunks.into_iter().filter(counts).take(max)),
             }
             wanted = PAGE_MAX;
         }

@@ -24,7 +24,7 @@ mod golden_file;
 
 pub use args::{BucketArgs, ConnectionArgs};
 pub use backend::{Backend, Listed};
-pub use bucket::{Bucket, CHUNKS_PAGE, Operation};
+pub use bucket::{Bucket, CHUNKS_PAGE, ListedChunk, Operation};
 pub use config::BucketConfig;
 pub use error::{BucketError, cause};
 pub use memory::{Faults, MemoryBackend};

@@ -26,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 /// A point may be so far ahead of this clock.
 const AHEAD_MAX: Duration = Duration::from_mins(1);
+const CHECKED: &str =
+    "checked the names and sizes of its objects: `anabranch backup verify` also reads the records";
 
 /// Check the continuous backup in a bucket
 ///
@@ -99,7 +101,7 @@ pub(super) async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
     Ok(outcome)
 }
 
-pub(super) fn time_text(time: Timestamp) -> String {
+pub(crate) fn time_text(time: Timestamp) -> String {
     rfc3339(anabranch_wire::Timestamp(time.as_millis().cast_signed()))
 }
 
@@ -136,7 +138,11 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
         (points.first().zip(points.last())).ok_or(BackupError::NoPoint { url })?;
     let point = read_point(bucket, *newest).await?;
     let claim = owners::list(bucket).await?.pop().unwrap_or(newest.claim);
-    let owner = owners::read(bucket, claim).await?.name;
+    let owner = match owners::read(bucket, claim).await {
+        // Only the name of the object decides anything.
+        Err(error) if error.is_loss() => format!("unknown, because {error}"),
+        owner => owner?.name,
+    };
     let is_old = SystemClock.now().saturating_since(newest.time) > age_max;
     let is_ahead = newest.time > SystemClock.now().plus(AHEAD_MAX);
     let mut lines = vec![
@@ -157,6 +163,7 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
         loss.as_ref()
             .map(|it| format!("the backup is damaged: {it}")),
     );
+    lines.push(CHECKED.to_owned());
     let is_current = !is_old && !is_ahead && point.behind.is_empty() && loss.is_none();
     let json = json!({
         "owner": owner,

@@ -152,7 +152,7 @@ fn backup(backup: Backup) -> String {
         })
     };
     let (age, check_age) = (ago(backup.age_seconds), ago(backup.check_age_seconds));
-    let age = format!("{age}. Last full check: {check_age}");
+    let age = format!("{age}. Last check of object names and sizes: {check_age}");
     match backup.error {
         Some(error) => format!(
             "warning: Newest restore point: {age}. {}",

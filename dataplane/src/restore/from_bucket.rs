@@ -14,7 +14,7 @@ use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_domain::backup::{RestorePlan, StateReplay, plan_restore};
 use anabranch_domain::tiering::{CHUNK_BYTES, LOCAL_RETENTION_MIN};
 use anabranch_domain::{InitialState, Timestamp};
-use anabranch_process::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
+use anabranch_process::{Clock as _, ClockHistory, Entropy as _, SystemClock, SystemEntropy};
 use anabranch_shard::{ShardLimits, ShardRegistry, TierSettings};
 use anabranch_shard_api::{KeyFile, ShardLogs as _, ShardTarget};
 use anabranch_state::{Replay, ShardLog};
@@ -30,6 +30,7 @@ use super::staging::{self, Staging};
 use super::{StoredClaim, drill};
 use crate::standalone::assemble::KEY_FILE;
 use crate::standalone::backup::owner_name;
+use crate::standalone::clock::HISTORY;
 
 /// In the data directory: the access keys of the backup.
 pub(crate) const CREDENTIALS_FILE: &str = "credentials.yaml";
@@ -93,8 +94,13 @@ impl BucketRestore {
             keys: keys.transpose()?.unwrap_or_else(KeyFile::none),
             missing,
         };
-        if let Some(problem) = prepared.missing_keys() {
-            let way_on = "add --recovery-key, or --encryption-keys with a copy of the key file";
+        if let Some(problem) = prepared.missing_keys(self.is_drill) {
+            let way_on = if prepared.found.has_secrets {
+                "add --recovery-key, or --encryption-keys with a copy of the key file. If both are lost, add --allow-missing"
+            } else {
+                "the point was written without a recovery key, so choose an earlier one with --to, or add --encryption-keys with a \
+                 copy of the key file"
+            };
             ensure!(self.allows_missing, "{problem}: {way_on}");
             prepared.missing.push(problem);
         }
@@ -126,6 +132,20 @@ impl BucketRestore {
         Ok(())
     }
 
+    /// For a dry run: fails for the damaged objects that [`Self::perform`] would fail for.
+    pub(crate) async fn rehearse(
+        &self,
+        prepared: &mut Prepared,
+        progress: Progress<'_>,
+    ) -> anyhow::Result<()> {
+        let checking = restore::rehearse(&self.bucket, &prepared.found, &prepared.survey, progress);
+        for damage in checking.await.context("download the newest records")? {
+            ensure!(self.allows_missing, "{damage}: {WAY_ON}");
+            prepared.missing.push(damage.to_string());
+        }
+        Ok(())
+    }
+
     /// Blocks. `progress` gets the bytes of each tail.
     pub(crate) fn perform(
         &self,
@@ -145,6 +165,9 @@ impl BucketRestore {
         ] {
             text.map_or(Ok(()), |text| staging.write_secret(name, text))?;
         }
+        // Otherwise the server would take the time of the new shards for that of its last stop.
+        let history = ClockHistory::starting_at(prepared.found.point.stopped_at());
+        staging.write_secret(HISTORY, &serde_json::to_string(&history)?)?;
         let store = RocksStore::open(&staging.store(), &RocksOptions::default());
         let store: Arc<dyn Store> = Arc::new(store.context("create the store")?);
         // Tasks of the shards use the store until their runtime ends.
@@ -244,7 +267,8 @@ impl BucketRestore {
                 "chunks have vanished from the bucket: run the command again"
             );
         }
-        StoredClaim::new(claim).write(store).await
+        let stored = StoredClaim::new(claim).at(self.bucket.url(), id);
+        stored.write(store).await
     }
 }
 
@@ -255,16 +279,22 @@ impl Prepared {
         known.is_empty() || (self.found.key_fingerprints.iter()).any(|it| !known.contains(it))
     }
 
-    fn missing_keys(&self) -> Option<String> {
-        let mut streams = self.found.snapshot.streams.values();
-        let stream = streams.find(|stream| stream.encryption.is_some())?;
-        let problem = || {
-            format!(
-                "the stream {} is encrypted, and keys are missing",
-                stream.name
-            )
-        };
-        self.lacks_keys().then(problem)
+    fn missing_keys(&self, is_drill: bool) -> Option<String> {
+        let found = &self.found;
+        if !self.lacks_keys() {
+            return None;
+        }
+        if let Some(stream) = found.encrypted_stream() {
+            return Some(format!(
+                "the stream {stream} has encrypted records, and keys are missing"
+            ));
+        }
+        // The catalog does not know each stream that was encrypted once.
+        let drops_keys = !is_drill
+            && found.has_secrets
+            && found.secrets.is_none()
+            && !found.key_fingerprints.is_empty();
+        drops_keys.then(|| "the keys for encryption at rest, which the new server would replace in the backup, are missing".to_owned())
     }
 }
 

@@ -132,7 +132,7 @@ impl Tier {
         let from = index.max(range.start_index);
         let chunks = self
             .bucket
-            .chunks(journal.shard(), from, CHUNKS_PAGE)
+            .whole_chunks(journal.shard(), from, CHUNKS_PAGE)
             .await?;
         let end = covered_end(&chunks, from);
         self.note_listed(journal.shard(), from..end);

@@ -25,7 +25,7 @@ pub(super) struct Uploaded {
     pub end_index: u64,
     /// The time of the entry before it.
     previous_time: Option<Timestamp>,
-    /// Where listed chunks continue after a gap.
+    /// Where listed chunks continue after a gap, or where a truncated one ends.
     gap_end: Option<u64>,
     /// The next ordinal of a log that was not listed, because it had no records.
     unlisted_at: Option<u64>,
@@ -146,20 +146,32 @@ impl Tier {
         }
         while goes_on {
             let from = uploaded.end_index;
-            let chunks = self.bucket.chunks(journal.shard(), from, PAGE).await?;
+            let chunks = self
+                .bucket
+                .listed_chunks(journal.shard(), from, PAGE)
+                .await?;
             let end = journal.visible().ok_or(LogError::Reloading)?.end;
-            for chunk in &chunks {
+            for listed in &chunks {
+                let chunk = &listed.name;
                 if chunk.end_index > end {
                     check_not_rolled_back(group, chunk).await?;
                 }
                 local::check_same_log(group, chunk).await?;
-                if chunk.contains(uploaded.end_index) {
+                if listed.is_whole() && chunk.contains(uploaded.end_index) {
                     uploaded.end_index = chunk.end_index;
                     uploaded.previous_time = Some(chunk.last_time);
                 }
             }
-            let starts = chunks.iter().map(|it| it.first_index);
+            let starts = chunks.iter().map(|it| it.name.first_index);
             uploaded.gap_end = starts.filter(|it| *it > uploaded.end_index).min();
+            // It is not whole. The same entries and times give the same name, so the upload replaces it.
+            let mut names = chunks.iter().map(|it| it.name);
+            if let Some(truncated) = names.find(|it| it.contains(uploaded.end_index)) {
+                uploaded.gap_end = Some(truncated.end_index);
+                if truncated.first_index == uploaded.end_index {
+                    uploaded.previous_time = Some(truncated.previous_time);
+                }
+            }
             goes_on = chunks.len() == PAGE && uploaded.end_index > from;
         }
         Ok(uploaded)

@@ -100,13 +100,16 @@ pub(super) fn run(
     // It drives the connections that the second step uses again.
     let runtime = runtime(Some(2))?;
     let mut prepared = runtime.block_on(restore.prepare())?;
-    if !args.dry_run {
-        let total = prepared.survey.tails.iter().map(|tail| tail.bytes).sum();
-        let bar = output.progress(Some(total), "bytes");
-        let performed = restore.perform(&mut prepared, &|bytes| bar.inc(bytes));
-        bar.finish_and_clear();
-        performed?;
-    }
+    let total = prepared.survey.tails.iter().map(|tail| tail.bytes).sum();
+    let bar = output.progress(Some(total), "bytes");
+    let progress = |bytes| bar.inc(bytes);
+    let done = if args.dry_run {
+        runtime.block_on(restore.rehearse(&mut prepared, &progress))
+    } else {
+        restore.perform(&mut prepared, &progress)
+    };
+    bar.finish_and_clear();
+    done?;
     let report = Report::of(&prepared);
     match output.output {
         Output::Json => print_json(&json!(report))?,
@@ -146,9 +149,13 @@ fn start_command(
     } else {
         "FILE".to_owned()
     };
+    // A single server always uploads its key file with its secrets.
+    let was_anonymous = (prepared.found.secrets.as_ref()).is_some_and(|it| {
+        it.key_file.is_some() && it.credentials.is_none() && it.of_cluster.is_empty()
+    });
     let flags = [
         ("data-dir", Some(shown(target))),
-        ("credentials", Some(credentials)),
+        ("credentials", (!was_anonymous).then_some(credentials)),
         ("account-id", Some(account.id.to_string())),
         ("region", Some(account.region.to_string())),
         ("object-store", Some(url.to_owned())),
@@ -169,6 +176,7 @@ fn start_command(
     let flags = flags
         .into_iter()
         .filter_map(|(name, value)| Some(format!(" --{name} {}", value?)));
+    let flags = flags.chain(was_anonymous.then(|| " --allow-anonymous".to_owned()));
     format!("anabranch standalone{}", flags.collect::<String>())
 }
 

@@ -45,8 +45,8 @@ export function Totals({ streams, backup }: { streams: StreamStatus[]; backup: B
       {backup && (
         <li title={backup.Error ?? undefined}>
           newest restore point{' '}
-          <b class={backup.Error ? 'text-Warning' : undefined}>{ago(backup.AgeSeconds)}</b>, last full check{' '}
-          {ago(backup.CheckAgeSeconds)}
+          <b class={backup.Error ? 'text-Warning' : undefined}>{ago(backup.AgeSeconds)}</b>, object names and
+          sizes checked {ago(backup.CheckAgeSeconds)}
         </li>
       )}
     </ul>

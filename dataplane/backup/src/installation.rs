@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::StreamUid;
 use anabranch_domain::backup::{TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::{StreamUid, Timestamp};
 use serde_json::Value;
 
 use crate::Secrets;
@@ -38,6 +38,11 @@ pub trait Installation: Send + Sync {
         None
     }
 
+    /// The time that has certainly come for the processes with the records, if it is known. `own` is that of this process.
+    fn earliest(&self, own: Timestamp) -> Option<Timestamp> {
+        Some(own)
+    }
+
     /// Whether only expiry changes a closed log while this process runs. In a cluster, a forced recovery can shorten one.
     fn are_closed_logs_final(&self) -> bool {
         false
@@ -49,6 +54,11 @@ pub trait Installation: Send + Sync {
     /// The greatest round of [`Self::before_point`] on this disk. A later point in the bucket shows that the disk is an old copy.
     fn last_round(&self) -> Option<u64> {
         None
+    }
+
+    /// Whether this disk has left `round` out. A point with it shows an old copy too.
+    fn has_skipped(&self, _round: u64) -> bool {
+        false
     }
 
     /// Stores `round` durably.

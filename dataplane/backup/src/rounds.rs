@@ -22,7 +22,7 @@ use crate::checker::Checker;
 use crate::collector::Collector;
 use crate::findings::Findings;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
-use crate::owners::{self, Owner, Standing};
+use crate::owners::{self, Owner};
 use crate::point_encoder::PointEncoder;
 use crate::{
     BackupError, Claim, Installation, RecoveryKey, Resources, Secrets, inline_credentials,
@@ -215,13 +215,13 @@ impl Backup {
         progress: &'a mut Option<Progress>,
     ) -> Result<&'a mut Progress, BackupError> {
         let (bucket, claim) = (&self.bucket, self.claim);
-        let standing = owners::standing(bucket, &claim).await?;
-        let is_new = matches!(standing, Standing::Unclaimed)
-            || (matches!(standing, Standing::Contested(_)) && claim.generation == 1);
-        if is_new && progress.is_none() {
+        let standing = if progress.is_none() {
             let (name, claimed_at) = (self.options.name.clone(), self.clock.now());
-            owners::claim(bucket, claim, Owner { name, claimed_at }).await?;
-        } else if let Err(error) = owners::require(bucket, claim, standing) {
+            owners::begin(bucket, claim, Owner { name, claimed_at }).await?
+        } else {
+            owners::standing(bucket, &claim).await?
+        };
+        if let Err(error) = owners::require(bucket, claim, standing) {
             self.set_owner(false);
             return Err(error);
         }
@@ -284,7 +284,9 @@ impl Backup {
         let Some(newest) = newest else {
             return Ok(progress);
         };
-        if last_round.is_some_and(|round| round < newest.round) {
+        if last_round.is_some_and(|round| round < newest.round)
+            || self.installation.has_skipped(newest.round)
+        {
             let url = self.bucket.url().to_string();
             return Err(BackupError::Outdated { url });
         }
@@ -295,6 +297,12 @@ impl Backup {
             return Ok(progress);
         };
         let read = objects::read::<CatalogObject>(&self.bucket, &point.catalog).await;
+        if self.options.recovery_key.is_none() && read.as_ref().is_ok_and(|it| it.secrets.is_some())
+        {
+            warn!(
+                "there is no recovery key any more, so new restore points lack the encryption keys, access keys and Secrets"
+            );
+        }
         match read.and_then(|object| object.snapshot(&point.catalog)) {
             Ok(catalog) => progress.catalog = Some(Arc::new(catalog)),
             Err(error) if error.is_loss() => warn!(%error, "the newest restore point is unusable"),
@@ -332,6 +340,10 @@ impl Backup {
         let (claim, round, time) = (self.claim, progress.round, self.clock.now());
         let previous = progress.point.as_ref();
         let last_complete = previous.and_then(|point| point.complete_at);
+        let own = self.clock.earliest();
+        let earliest = (self.installation.earliest(own))
+            .or_else(|| previous.map(|point| point.stopped_at()))
+            .unwrap_or(own);
         let mut spans = RoundSpans::after(previous.map(|it| &**it));
 
         let earlier = self.installation.snapshot();
@@ -358,6 +370,7 @@ impl Backup {
             catalog: catalog_name,
             shards,
             complete_at: behind.is_empty().then_some(time).or(last_complete),
+            earliest: Some(earliest),
             behind,
         });
         let stored = self.installation.before_point(round).await;

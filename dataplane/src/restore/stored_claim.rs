@@ -1,5 +1,7 @@
 //! What the store of a single server knows about its backup.
 
+use std::ops::Range;
+
 use anabranch_backup::Claim;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Store, WriteSet, commit};
@@ -7,6 +9,11 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
 const VERSION: u32 = 1;
+/// Ten years of rounds at the default interval. A move skips up to twice as many.
+const SKIP_MIN: u64 = 1 << 25;
+/// Names have 12 digits for a round. This leaves room for about 10,000 moves.
+const SKIP_END_MAX: u64 = 500_000_000_000;
+const SKIPPED_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredClaim {
@@ -14,6 +21,12 @@ pub(crate) struct StoredClaim {
     pub(crate) claim: Claim,
     /// No restore point of this data directory has a later round.
     pub(crate) round: u64,
+    /// The location of the bucket that `round` counts for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) url: Option<String>,
+    /// No restore point of this data directory has one of these rounds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) skipped: Vec<Range<u64>>,
     /// Why the server must not start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded: Option<String>,
@@ -29,7 +42,33 @@ impl StoredClaim {
             version: VERSION,
             claim,
             round: 0,
+            url: None,
+            skipped: Vec::new(),
             superseded: None,
+        }
+    }
+
+    /// For the bucket at `url`. Rounds that a copy of the directory makes elsewhere must not pass for those that the original has
+    /// made since. So a move skips more rounds than the original can make, and a `random` number of them, in case it moves too.
+    /// Rounds for each URL would not do: one bucket can have two, and its objects can move.
+    pub(crate) fn at(mut self, url: &str, random: u64) -> Self {
+        let earlier = self.url.replace(url.to_owned());
+        if earlier.is_some_and(|it| it != url) && self.round < SKIP_END_MAX {
+            let end = self.round + SKIP_MIN + random % SKIP_MIN;
+            if self.skipped.len() == SKIPPED_MAX {
+                self.skipped.remove(0);
+            }
+            self.skipped.push(self.round + 1..end + 1);
+            self.round = end;
+        }
+        self
+    }
+
+    /// Whether the bucket has had objects of this data directory since its last move.
+    pub(crate) fn has_used_bucket(&self) -> bool {
+        match self.skipped.last() {
+            Some(skipped) => self.round >= skipped.end,
+            None => self.round > 0 || self.claim.generation > 1,
         }
     }
 
@@ -66,5 +105,14 @@ mod tests {
         assert_eq!(serde_json::to_string(&stored).unwrap(), text);
         assert_eq!(StoredClaim::decode(text.as_bytes()).unwrap(), stored);
         StoredClaim::decode(text.replace(":1,", ":2,").as_bytes()).unwrap_err();
+    }
+
+    #[test]
+    fn only_a_move_skips_rounds_and_that_is_stored() {
+        let stored = StoredClaim::new(Claim::first(255)).at("one", 7);
+        let moved = stored.at("one", 7).at("two", 7);
+        let text = r#"{"version":1,"claim":"0000000001-00000000000000ff","round":33554439,"url":"two","skipped":[{"start":1,"end":33554440}]}"#;
+        assert_eq!(serde_json::to_string(&moved).unwrap(), text);
+        assert_eq!(StoredClaim::decode(text.as_bytes()).unwrap(), moved);
     }
 }

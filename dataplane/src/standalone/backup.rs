@@ -21,7 +21,7 @@ use anabranch_process::Clock;
 use anabranch_shard::{ShardRegistry, upload_tail};
 use anabranch_shard_api::ServerProblem;
 use anabranch_user_files::read_text;
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -29,6 +29,7 @@ use tracing::warn;
 use super::StandaloneOptions;
 use super::assemble::{Components, KEY_FILE};
 use super::options::Authentication;
+use crate::cli::backup::time_text;
 use crate::restore::{StoredClaim, drill};
 
 /// How long a start waits for the bucket to name its owner.
@@ -107,14 +108,17 @@ impl ServerBackup {
         tier.pause(Some(UNVERIFIED.to_owned()));
         let recovery_key = options.backup.recovery_key.as_deref();
         let recovery_key = recovery_key.map(read_recovery_key).transpose()?;
-        let stored = stored.unwrap_or_else(|| {
-            let random = components.services.entropy.random_u128() >> 64;
-            StoredClaim::new(Claim::first(u64::try_from(random).expect("64 bits")))
-        });
+        let random = components.services.entropy.random_u128() >> 64;
+        let random = u64::try_from(random).expect("64 bits");
+        let stored = stored.unwrap_or_else(|| StoredClaim::new(Claim::first(random)));
+        let stored = stored.at(tier.bucket().url(), random);
         stored.write(&**shards.store()).await?;
+        if stored.has_used_bucket() {
+            tier.bucket().backend().expect_objects();
+        }
         let key_file = options.encryption_keys.clone();
         let server = Arc::new(Server {
-            claim: stored.claim,
+            at_start: stored.clone(),
             last_round: AtomicU64::new(stored.round),
             services: Arc::clone(&components.services),
             shards: Arc::clone(shards),
@@ -176,19 +180,23 @@ impl ServerBackup {
         }
     }
 
-    /// Writes the last point, after the last request.
-    pub(super) async fn finish(&self, grace: Duration) {
-        match timeout(grace, self.backup.now()).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => drop(self.server.stop_with(error).await),
-            Err(_) => {}
-        }
-        warn!("stopping without a last restore point");
+    /// Writes the last point, after the last request. Fails unless it is complete: the user may give up the disk next.
+    pub(super) async fn finish(&self, grace: Duration) -> anyhow::Result<()> {
+        let cause = match timeout(grace, self.backup.now()).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => self.server.stop_with(error).await,
+            Err(_) => anyhow!("the last point took longer than --shutdown-grace ({grace:?})"),
+        };
+        let complete = self.backup.status().borrow().newest_complete_point;
+        let time = complete.map_or_else(|| "see `anabranch backup status`".to_owned(), time_text);
+        Err(cause.context(format!(
+            "records that were put after the last complete restore point ({time}) are only in the data directory"
+        )))
     }
 }
 
 struct Server {
-    claim: Claim,
+    at_start: StoredClaim,
     last_round: AtomicU64,
     services: Arc<Services>,
     shards: Arc<ShardRegistry>,
@@ -202,7 +210,7 @@ impl Server {
     fn stored(&self) -> StoredClaim {
         StoredClaim {
             round: self.last_round.load(Ordering::Relaxed),
-            ..StoredClaim::new(self.claim)
+            ..self.at_start.clone()
         }
     }
 
@@ -283,6 +291,10 @@ impl Installation for Server {
 
     fn last_round(&self) -> Option<u64> {
         Some(self.last_round.load(Ordering::Relaxed))
+    }
+
+    fn has_skipped(&self, round: u64) -> bool {
+        self.at_start.skipped.iter().any(|it| it.contains(&round))
     }
 
     async fn before_point(&self, round: u64) -> Result<(), String> {

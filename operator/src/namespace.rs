@@ -256,7 +256,8 @@ impl Namespace {
         let metrics = metrics.for_namespace(&self.name)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
-        let guarded = guarded_clock();
+        let own_clock = guarded_clock();
+        let guarded: Arc<dyn Clock> = Arc::clone(&own_clock) as _;
         let catalog = Arc::new(self.catalog(Arc::clone(&guarded))?);
         tasks.follow_catalog(&catalog, &self.name).await;
         let backup = Box::pin(backup::start(self, &catalog, &metrics)).await?;
@@ -272,7 +273,8 @@ impl Namespace {
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
         let reports = (metrics.health.clone(), &failures);
-        if backup.is_some() {
+        if let Some(backup) = &backup {
+            backup.note_restore(&own_clock).await;
             tasks.archive_shards(&catalog, &remote, &failures);
         }
         let logs = tasks.run_backup(backup, &remote, &known_addresses, &guarded);
@@ -467,7 +469,7 @@ async fn write_health_of_pools(pools: &PoolController) {
 
 /// The clock for times in the catalog. The operator has no disk, so it trusts the time of its start. That deletes no
 /// record: a closed shard stays until the shard pods have trimmed it.
-fn guarded_clock() -> Arc<dyn Clock> {
+fn guarded_clock() -> Arc<GuardedClock> {
     let clock = GuardedClock::new(Arc::new(SystemClock), ClockRules::default());
     clock.resume_after(&[]);
     Arc::new(clock)

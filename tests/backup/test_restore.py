@@ -168,6 +168,29 @@ def test_an_encrypted_stream_stays_encrypted_and_needs_its_keys(site):
         assert (record["Data"], record["EncryptionType"]) == (secret, "KMS")
 
 
+@pytest.mark.parametrize("has_limits", [False, True])
+def test_a_stream_that_was_encrypted_needs_its_keys_too(site, has_limits):
+    """The restored server would back up a new key file, and the old one would leave the bucket."""
+    key = recovery_key(site)
+    # Only with limits does the catalog have the time at which encryption stopped.
+    site.new_server(*key).limits = has_limits
+    kinesis = k.client(site.server.start())
+    create(kinesis, STREAM)
+    for change in (kinesis.start_stream_encryption, kinesis.stop_stream_encryption):
+        change(StreamName=STREAM, EncryptionType="KMS", KeyId="alias/aws/kinesis")
+        k.wait_active(kinesis, STREAM)
+        put(kinesis, b"record")
+    assert site.server.stop() == 0
+    assert "add --recovery-key" in site.restore(code=1)[1].stderr
+
+    assert read(site.recover(*key, server_flags=key)) == [b"record"] * 2
+    assert site.server.stop() == 0
+    assert site.new_server(data_dir=site.server.data_dir).start().stop() == 0
+    assert "no recovery key any more" in site.server.log()
+    if has_limits:
+        assert "written without a recovery key" in site.restore(*key, code=1)[1].stderr
+
+
 def test_access_keys_return_only_with_the_recovery_key(site):
     key, users = recovery_key(site), credentials.write(site.scratch / "users.yaml")
     server = site.new_server("--credentials", str(users), *key)
@@ -263,7 +286,7 @@ def test_a_pipe_with_a_credential_needs_the_recovery_key_and_keeps_its_position_
         k.eventually(lambda: seen() == [1], what="the first record")
         assert site.server.stop() == 0
 
-        data, done = site.restore(*key) if has_key else site.restore(code=3)
+        data, done = site.restore(*key) if has_key else site.restore("--allow-missing", code=3)
         assert (f"apply the pipes {STREAM} again" in done.stdout) != has_key
         put(k.client(site.new_server(data_dir=data).start()), b"2")
         if not has_key:

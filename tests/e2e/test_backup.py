@@ -21,6 +21,7 @@ from e2e.test_workload_identity import blocks
 from harness import kinesis as k
 from harness.bucket_proxy import BucketProxy, Fault
 from harness.buckets import ACCESS_KEY, SECRET_KEY, Minio
+from harness.clock import Clock, needs_faketime
 from harness.cluster import Cluster
 from harness.server import Server, binary
 from harness.traffic import Producer
@@ -128,18 +129,25 @@ class WithKey(Installation):
         return super().access()[0], *self.key
 
 
+@needs_faketime
 def test_a_cluster_restores_a_single_server_and_stops_when_it_is_replaced(site: Site) -> None:
     flags = ("--object-store", BUCKET["url"], "--backup-interval", "1s")
-    with Server(*flags, env=site.minio.env()) as server:
+    # By the clock, this record has expired. Neither restore may count the stop of its server.
+    clock = Clock(site.folder / "clock")
+    clock.set("-3d")
+    with Server(data_dir=site.folder / "first", env=clock.environment()) as server:
         kinesis = k.client(server)
         kinesis.create_stream(StreamName="orders", ShardCount=1)
         k.wait_active(kinesis, "orders")
         kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"server")
+        assert server.stop() == 0
+    with Server(*flags, data_dir=site.folder / "first", env=site.minio.env()):
         site.anabranch("backup", "now", BUCKET["url"])
 
     site.prepare("bucket-moved")
     moved = site.install("bucket-moved", site.values(**RESTORE, backupInterval="2s"))
     run(moved, RESTORED, site.folder)
+    assert texts(moved.kinesis(), "orders") == [b"server"]
     kinesis = moved.kinesis(attempts=1)
     kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"cluster")
     run(moved, FIRST_POINT, site.folder)

@@ -32,7 +32,7 @@ pub enum BackupError {
     )]
     Outdated { url: String },
     #[error(
-        "the object owners/{claim} has vanished from {url}, so other objects may be lost too. A restart begins a new backup"
+        "the object owners/{claim} has vanished from {url}, so other objects may be lost too. A restart writes it again"
     )]
     ClaimVanished { url: String, claim: Claim },
     #[error("{url} has no restore point")]

@@ -52,6 +52,7 @@ fn owners_points_and_deletions_have_their_golden_bytes() {
         shards: BTreeMap::from([(SHARD, end)]),
         behind: BTreeSet::from([SHARD]),
         complete_at: Some(Timestamp::from_secs(5)),
+        earliest: None,
     };
     let name = point_name(point.name);
     assert_eq!(

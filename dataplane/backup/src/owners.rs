@@ -2,6 +2,7 @@
 
 use anabranch_bucket::Bucket;
 use anabranch_domain::Timestamp;
+use anabranch_domain::backup::PointName;
 pub use anabranch_domain::backup::Standing;
 use serde::{Deserialize, Serialize};
 
@@ -21,8 +22,21 @@ fn name_of(claim: Claim) -> String {
     format!("{OWNERS}{claim}")
 }
 
-/// All claims, the oldest first.
+/// All claims, the oldest first. Points prove a claim whose object is lost.
 pub async fn list(bucket: &Bucket) -> Result<Vec<Claim>, BackupError> {
+    let (mut claims, mut after) = (list_objects(bucket).await?, None::<String>);
+    while let Some(object) = bucket.list(POINTS, after.as_deref(), 1).await?.pop() {
+        let point = object.name.strip_prefix(POINTS).and_then(PointName::parse);
+        claims.extend(point.map(|it| it.claim));
+        // The names of points begin with a digit, so this skips the others of the claim.
+        after = Some(point.map_or(object.name, |it| format!("{POINTS}{}/z", it.claim)));
+    }
+    claims.sort();
+    claims.dedup();
+    Ok(claims)
+}
+
+async fn list_objects(bucket: &Bucket) -> Result<Vec<Claim>, BackupError> {
     let listed = bucket.list_all(OWNERS).await?;
     let names = listed.iter().filter_map(|it| it.name.strip_prefix(OWNERS));
     Ok(names.filter_map(|name| name.parse().ok()).collect())
@@ -32,8 +46,37 @@ pub async fn read(bucket: &Bucket, claim: Claim) -> Result<Owner, BackupError> {
     objects::read(bucket, &name_of(claim)).await
 }
 
+/// With one listing, for an installation that has started as the owner.
 pub async fn standing(bucket: &Bucket, claim: &Claim) -> Result<Standing, BackupError> {
-    let standing = claim.standing(&list(bucket).await?);
+    standing_among(bucket, *claim, &list_objects(bucket).await?).await
+}
+
+/// The standing at a start. Writes the claim if the prefix is free, or if only its object is lost.
+pub(crate) async fn begin(
+    bucket: &Bucket,
+    own: Claim,
+    owner: Owner,
+) -> Result<Standing, BackupError> {
+    let standing = standing_among(bucket, own, &list(bucket).await?).await?;
+    let is_new = match standing {
+        Standing::Unclaimed => true,
+        Standing::Contested(_) => own.generation == 1,
+        Standing::Owner => !list_objects(bucket).await?.contains(&own),
+        Standing::Foreign(_) | Standing::Superseded(_) => false,
+    };
+    if !is_new {
+        return Ok(standing);
+    }
+    claim(bucket, own, owner).await?;
+    Ok(Standing::Owner)
+}
+
+async fn standing_among(
+    bucket: &Bucket,
+    claim: Claim,
+    all: &[Claim],
+) -> Result<Standing, BackupError> {
+    let standing = claim.standing(all);
     // Only a valid claim has points. Its rival has crashed before it withdrew.
     if matches!(standing, Standing::Contested(_)) {
         let points = bucket.list(&format!("{POINTS}{claim}/"), None, 1).await?;
@@ -63,7 +106,7 @@ pub(crate) fn require(
 /// Writes `claim`, and withdraws it if another has its generation or a later one.
 pub async fn claim(bucket: &Bucket, claim: Claim, owner: Owner) -> Result<(), BackupError> {
     objects::write(bucket, &name_of(claim), owner).await?;
-    let standing = match standing(bucket, &claim).await? {
+    let standing = match standing_among(bucket, claim, &list(bucket).await?).await? {
         Standing::Contested(rival) | Standing::Superseded(rival) => {
             bucket.delete(&name_of(claim)).await?;
             Standing::Foreign(rival)

@@ -106,6 +106,7 @@ mod tests {
                 .collect(),
                 behind: [ShardUid::from_bits(0)].into(),
                 complete_at: Some(time),
+                earliest: Some(time),
             });
             let bytes = encoder.encode(&point);
             assert_eq!(

@@ -32,11 +32,22 @@ pub struct BucketState {
     pub has_sole_copies: bool,
     /// Present until all restored streams are active.
     pub restore: Option<RunningRestore>,
+    /// The start and the end of the time in which the records of the last restore have not aged.
+    pub last_restore_stop: Option<(Timestamp, Timestamp)>,
     /// What the last start was asked to restore. `report` says if it has refused that.
     pub restore_request: Option<RestoreRequest>,
     pub report: BackupReport,
     /// The UID of the `ConfigMap`.
     pub written_to: Option<String>,
+}
+
+impl BucketState {
+    /// The stop for a process without a history of its clock. While the restore runs, it lasts until that process starts, whatever
+    /// the operator's clock has shown.
+    pub fn restore_stop(&self) -> Option<(Timestamp, Timestamp)> {
+        let (from, to) = self.last_restore_stop?;
+        Some((from, self.restore.map_or(to, |_| Timestamp::MAX)))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,6 +180,7 @@ fn parse(object: &ConfigMap) -> Result<StoredBucketState, BucketStateError> {
         state = BucketState {
             url: state.url,
             has_sole_copies: state.has_sole_copies,
+            last_restore_stop: state.last_restore_stop,
             written_to: object.uid(),
             ..BucketState::default()
         };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anabranch_domain::backup::{StateReplay, TailReport, TailRequest};
 use anabranch_domain::tiering::ShardEnd;
-use anabranch_domain::{KeyId, PodName};
+use anabranch_domain::{KeyId, PodName, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -29,6 +29,8 @@ pub struct PodBucket {
     pub key_fingerprints: Vec<String>,
     /// Why a read or the audit has not found records of its shards in the bucket.
     pub unreadable: Option<String>,
+    /// The time that has certainly come by its guarded clock.
+    pub earliest: Option<Timestamp>,
 }
 
 impl RemoteShards {
@@ -47,6 +49,8 @@ impl RemoteShards {
                 has_sole_copies: response.has_sole_copies,
                 key_fingerprints: response.key_fingerprints,
                 unreadable: Some(response.unreadable).filter(|it| !it.is_empty()),
+                earliest: Some(Timestamp::from_millis(response.earliest_ms))
+                    .filter(|it| *it > Timestamp::EPOCH),
             }),
             Err(status) if status.code() == Code::Unimplemented => Ok(PodBucket::default()),
             Err(status) => Err(describe(&status)),

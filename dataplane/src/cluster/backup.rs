@@ -229,6 +229,7 @@ impl BackupService for BackupServer {
             url: self.url.clone(),
             has_sole_copies,
             key_fingerprints: self.keys.fingerprints(),
+            earliest_ms: self.served.registry.clock().earliest().as_millis(),
             unreadable: self
                 .served
                 .registry

@@ -14,6 +14,7 @@ mod options;
 pub(crate) mod pipe_metrics;
 mod pipe_status;
 mod process;
+mod restored_clock;
 mod shard_pod;
 mod state_cache;
 mod token_key;

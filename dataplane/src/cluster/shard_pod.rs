@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_catalog_kube::{
-    CatalogConfig, KubernetesCatalog, NewStreamDefaults, Role, follow_pod_addresses,
+    BucketStates, CatalogConfig, KubernetesCatalog, NewStreamDefaults, Role, follow_pod_addresses,
 };
 use anabranch_domain::{PodName, ReplicaId};
 use anabranch_net::{
@@ -40,6 +40,7 @@ use super::archives::Archiver;
 use super::backup::BackupServer;
 use super::catalog_copy::{copy_catalog, trim_orphaned_logs};
 use super::catch_up::Readiness;
+use super::restored_clock::{follow_restores, restore_stop};
 use crate::closed_store::{ClosedStore, Owner};
 use crate::preflight::check_ports;
 use crate::standalone::assemble::{account, open_and_answer_probes, restore_tables, shard_limits};
@@ -119,9 +120,10 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let settings = (&options.storage, &registry);
     let on_volume = (&stored[..], Some(&*manifest));
     tiering::connect(&served.registry, bucket, on_volume, settings).await?;
+    let restore = restore_stop(&options, &keeper).await?;
     let backup = BackupServer::start(&options, &service, (&tasks, &stop_background)).await?;
     let registry = Arc::clone(&served.registry);
-    keeper.resume(&registry, &stored).await;
+    keeper.resume(&registry, &stored, restore).await;
     let recalled = registry.recall_faults(&stored).await;
     recalled.context("read the list of damaged entries")?;
     // After the registration: a shard that retention uses before it would start without its replicas.
@@ -354,6 +356,11 @@ async fn start_background_tasks(
     };
     let account = account(&options.account_id, &options.region)?;
     let client = super::client().await?;
+    if served.registry.tier().is_some() {
+        let states = BucketStates::new(client.clone(), &options.cluster.namespace);
+        let following = follow_restores(states, keeper.clone());
+        tasks.spawn(ends.clone().run_until_cancelled_owned(following));
+    }
     let (asked, of) = (client.clone(), options.cluster.namespace.clone());
     let (own, registry) = (options.pod.clone(), Arc::clone(&served.registry));
     let addresses = PodAddresses::Known(Arc::clone(&known));

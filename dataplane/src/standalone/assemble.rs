@@ -129,7 +129,7 @@ pub(super) async fn assemble_on(
     let bucket = storage.bucket.open()?;
     let bucket = bucket.map(|it| drill::view(it, directory)).transpose()?;
     tiering::connect(&shards, bucket, (&stored, None), (storage, &registry)).await?;
-    keeper.resume(&shards, &stored).await;
+    keeper.resume(&shards, &stored, None).await;
     let recalled = shards.recall_faults(&stored).await;
     recalled.context("read the list of damaged entries")?;
     let served = Arc::new(ServedShards::new(

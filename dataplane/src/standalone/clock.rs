@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_domain::quota::RETENTION_HOURS_MIN;
-use anabranch_domain::{InitialState, ShardUid};
-use anabranch_process::{Clock, ClockDoubt, ClockRules, GuardedClock, StateCache};
+use anabranch_domain::{InitialState, ShardUid, Timestamp};
+use anabranch_process::{Clock, ClockDoubt, ClockHistory, ClockRules, GuardedClock, StateCache};
 use anabranch_shard::ShardRegistry;
 use prometheus::{GaugeVec, Opts, Registry};
 use tokio::time::sleep;
@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use super::options::StorageOptions;
 
 /// The file in the data directory.
-const HISTORY: &str = "clock.json";
+pub(crate) const HISTORY: &str = "clock.json";
 /// A stop counts after this many retention intervals, and no sooner than [`WAIT_MIN`].
 const WAIT_INTERVALS: u32 = 10;
 const WAIT_MIN: Duration = Duration::from_secs(5);
@@ -62,7 +62,13 @@ impl ClockKeeper {
 
     /// Tells the clock when the last run ended. Call it before the first write. `stored` are the shards on this disk:
     /// they are read only if there is no saved history.
-    pub(crate) async fn resume(&self, shards: &ShardRegistry, stored: &[(ShardUid, InitialState)]) {
+    /// `restore` is the stop that a restore has caused, unless the history has it.
+    pub(crate) async fn resume(
+        &self,
+        shards: &ShardRegistry,
+        stored: &[(ShardUid, InitialState)],
+        restore: Option<(Timestamp, Timestamp)>,
+    ) {
         if self.is_trusted {
             warn!("the system clock is not checked at this start, because --trust-clock is set");
             self.clock.resume_after(&[]);
@@ -76,6 +82,21 @@ impl ClockKeeper {
                 times.push(end.map_or(initial_state.arrival_floor, |end| end.last_arrival));
             }
             self.clock.resume_after(&times);
+            if let Some(stop) = restore {
+                self.clock.note_restore(stop);
+            }
+        }
+    }
+
+    /// Whether [`Self::resume`] will find nothing that says how old the records are.
+    pub(crate) fn lacks_history(&self) -> bool {
+        !self.is_trusted && self.cache.load::<ClockHistory>(HISTORY).is_none()
+    }
+
+    /// See [`GuardedClock::note_restore`].
+    pub(crate) fn note_restore(&self, stop: (Timestamp, Timestamp)) {
+        if !self.is_trusted {
+            self.clock.note_restore(stop);
         }
     }
 

@@ -8,7 +8,7 @@ use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_domain::backup::{TailReport, TailRequest};
 use anabranch_domain::catalog::{Snapshot, StreamStatus};
-use anabranch_domain::{PodName, StreamUid};
+use anabranch_domain::{PodName, StreamUid, Timestamp};
 use anabranch_shard_api::RemoteShards;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -36,6 +36,8 @@ pub(super) struct Observed {
     pub(super) key_fingerprints: BTreeSet<String>,
     /// Why a pod has not found records in the bucket.
     pub(super) unreadable: Option<String>,
+    /// The lowest of the times that have certainly come for the pods.
+    pub(super) earliest: Option<Timestamp>,
 }
 
 impl ClusterInstallation {
@@ -193,6 +195,10 @@ impl Installation for ClusterInstallation {
 
     fn unreadable(&self) -> Option<String> {
         self.observed().unreadable.clone()
+    }
+
+    fn earliest(&self, _own: Timestamp) -> Option<Timestamp> {
+        self.observed().earliest
     }
 
     async fn before_point(&self, _round: u64) -> Result<(), String> {

@@ -13,7 +13,7 @@ use anabranch_domain::PodName;
 use anabranch_domain::backup::{BackupStatus, RestorePlan};
 use anabranch_domain::catalog::StreamStatus;
 use anabranch_domain::health::pods_with_replicas;
-use anabranch_process::{Clock, SystemClock};
+use anabranch_process::{Clock, GuardedClock, SystemClock};
 use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteShards, ShardLogs};
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -49,6 +49,13 @@ impl BackupController {
     pub(crate) fn logs(&self, pods: &Arc<RemoteShards>) -> Option<Arc<dyn ShardLogs>> {
         let (pods, plan) = (Arc::clone(pods), self.restored.clone()?);
         Some(Arc::new(RestoredLogs { pods, plan }))
+    }
+
+    /// Keeps the collector from deleting the points before a restore because of the time since then.
+    pub(crate) async fn note_restore(&self, clock: &GuardedClock) {
+        if let Some(stop) = self.state.get().await.restore_stop() {
+            clock.note_restore(stop);
+        }
     }
 
     /// Runs until dropped. `clock` is guarded.
@@ -198,6 +205,10 @@ impl BackupController {
             if !fingerprints.is_empty() {
                 installation.observed().key_fingerprints = fingerprints;
             }
+            let times = answers
+                .iter()
+                .filter_map(|(_, it)| it.as_ref().ok()?.earliest);
+            installation.observed().earliest = times.min();
             note_unreadable(&mut installation.observed().unreadable, &answers);
             let note = |state: &mut BucketState| {
                 note_answers(state, &answers);

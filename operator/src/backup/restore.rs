@@ -133,9 +133,8 @@ impl BackupController {
             return Ok(());
         };
         let known = KeyFile::parse(&text, name.as_ref())?.fingerprints();
-        let mut streams = found.snapshot.streams.values();
         ensure!(
-            streams.all(|it| it.encryption.is_none())
+            found.encrypted_stream().is_none()
                 || found.key_fingerprints.iter().all(|it| known.contains(it)),
             "the Secret {name} lacks encryption keys of the backup: add them, or delete it"
         );
@@ -150,12 +149,10 @@ impl BackupController {
             theirs.id,
             theirs.region
         );
-        let mut streams = found.snapshot.streams.values();
-        let encrypted = streams.find(|it| it.encryption.is_some());
+        let encrypted = found.encrypted_stream();
         if let Some(stream) = encrypted.filter(|_| self.keys_secret.is_none()) {
             anyhow::bail!(
-                "the stream {} is encrypted: set encryption.keysSecretName",
-                stream.name
+                "the stream {stream} is encrypted, or was so: set encryption.keysSecretName"
             );
         }
         Ok(())
@@ -177,8 +174,9 @@ impl BackupController {
         if running.has_objects {
             return Ok(Some(plan));
         }
-        // The write that stored `running` may have failed.
-        self.state.update(|_| {}).await?;
+        // The pods need this before the shards exist. Also, the write that stored `running` may have failed.
+        let stop = Some((found.point.stopped_at(), now));
+        self.state.update(|it| it.last_restore_stop = stop).await?;
         let claim = owners::take_over(&self.bucket, running.seed, self.owner()).await?;
         let own =
             |state: &mut BucketState| (state.claim, state.has_sole_copies) = (Some(claim), true);

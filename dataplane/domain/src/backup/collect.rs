@@ -91,6 +91,7 @@ mod tests {
             shards: start.map(|it| (SHARD, span(it))).into_iter().collect(),
             behind: BTreeSet::new(),
             complete_at: None,
+            earliest: None,
         }
     }
 

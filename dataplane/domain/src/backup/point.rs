@@ -114,6 +114,16 @@ pub struct Point {
     pub behind: BTreeSet<ShardUid>,
     /// The time of the newest complete point of this generation, which may be this one.
     pub complete_at: Option<Timestamp>,
+    /// The time that had certainly come for the processes with the records. After a stop or a jump of the clock, it is before `name.time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earliest: Option<Timestamp>,
+}
+
+impl Point {
+    /// The records have aged until this time. A restore treats all later time as a stop (ADR 14).
+    pub fn stopped_at(&self) -> Timestamp {
+        self.earliest.unwrap_or(self.name.time)
+    }
 }
 
 /// The spans of the point that a round is about to write.

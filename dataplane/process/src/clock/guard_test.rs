@@ -54,6 +54,31 @@ impl Machine {
 }
 
 #[test]
+fn the_time_between_a_point_and_its_restore_does_not_count_on_a_new_volume() {
+    let restored = START.plus(YEAR);
+    // During the restore, an hour after it, and with an operator whose clock is ahead.
+    for (to, since) in [
+        (Timestamp::MAX, Duration::ZERO),
+        (restored, HOUR),
+        (restored.plus(YEAR), Duration::ZERO),
+    ] {
+        let wall = restored.plus(since);
+        let guard = Guard::new(wall, RULES);
+        let mut machine = Machine { guard, wall };
+        machine.guard.history.prepend_stop(START, to);
+        let once = machine.guard.saved();
+        machine.guard.history.prepend_stop(START, to);
+        assert_eq!(machine.guard.saved(), once);
+        assert_eq!(machine.guard.now(), wall);
+        assert_eq!(machine.guard.earliest(), START.plus(since));
+        machine.run(DAY.saturating_sub(since));
+        assert!(!machine.has_expired());
+        machine.run(SECOND);
+        assert!(machine.has_expired());
+    }
+}
+
+#[test]
 fn a_short_jump_in_either_direction_leaves_no_trace() {
     for wrong in [START.plus(HOUR), START.plus(YEAR), START.minus(YEAR)] {
         let mut machine = Machine::new();

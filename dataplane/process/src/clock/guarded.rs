@@ -78,6 +78,11 @@ impl GuardedClock {
         state.is_resumed = true;
     }
 
+    /// Tells that the records are from a backup, and have not aged between these times. A second call changes nothing.
+    pub fn note_restore(&self, (from, to): (Timestamp, Timestamp)) {
+        self.read().guard.history.prepend_stop(from, to);
+    }
+
     /// What to save for [`Self::resume`].
     pub fn history(&self) -> ClockHistory {
         self.read().guard.saved()

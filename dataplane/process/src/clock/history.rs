@@ -77,7 +77,8 @@ impl Span {
 }
 
 impl ClockHistory {
-    pub(super) const fn starting_at(from: Timestamp) -> Self {
+    /// The history of a process that has stopped at `from`.
+    pub const fn starting_at(from: Timestamp) -> Self {
         Self {
             earlier: Vec::new(),
             current: Span {
@@ -123,6 +124,21 @@ impl ClockHistory {
             next.from = oldest.from.min(next.from.minus(oldest.length()));
             next.millis = next.millis.saturating_add(oldest.millis);
             next.is_after_stop = false;
+        }
+    }
+
+    /// Puts a stop before all spans. It ends at `to`, or earlier if the oldest span begins earlier.
+    pub(super) fn prepend_stop(&mut self, from: Timestamp, to: Timestamp) {
+        let oldest = self.earlier.first_mut().unwrap_or(&mut self.current);
+        let to = to.min(oldest.from);
+        if from < to {
+            *oldest = Span {
+                from: to,
+                millis: oldest.end().as_millis() - to.as_millis(),
+                is_after_stop: true,
+                is_after_record: false,
+            };
+            self.earlier.insert(0, Self::starting_at(from).current);
         }
     }
 

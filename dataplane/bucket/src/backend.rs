@@ -34,6 +34,9 @@ pub trait Backend: Send + Sync + 'static {
     /// Succeeds if the object does not exist.
     async fn delete(&self, name: &str) -> Result<(), BucketError>;
 
+    /// Tells that objects were put before this process.
+    fn expect_objects(&self) {}
+
     /// Whether all work must stay on the caller's thread, so that a run can be repeated.
     fn is_simulated(&self) -> bool {
         false

@@ -92,7 +92,7 @@ impl BucketConfig {
             let path = Url::parse(&self.url).ok();
             let path = path.filter(|it| it.query().is_none() && it.fragment().is_none());
             let path = path.and_then(|it| it.to_file_path().ok());
-            return Ok(Arc::new(Directory(path.ok_or_else(invalid_url)?.into())));
+            return Ok(Arc::new(Directory::new(path.ok_or_else(invalid_url)?)));
         }
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let parts = || prefix.split('/').filter(|part| !part.is_empty());

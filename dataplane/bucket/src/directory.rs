@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,20 +19,32 @@ const INCOMPLETE: &str = ".incomplete";
 const INCOMPLETE_AGE_MAX: Duration = Duration::from_hours(1);
 
 /// The root is never created: its absence may mean that a volume is not mounted.
-pub(crate) struct Directory(pub Arc<Path>);
+pub(crate) struct Directory {
+    root: Arc<Path>,
+    /// Then a root without folders is the mount point of an absent volume. Deletions leave the top folders.
+    had_objects: AtomicBool,
+}
 
 impl Directory {
+    pub(crate) fn new(root: PathBuf) -> Self {
+        Self {
+            root: root.into(),
+            had_objects: AtomicBool::new(false),
+        }
+    }
+
     async fn run<T: Send + 'static>(
         &self,
         name: &str,
         work: impl FnOnce(&Path, &str) -> io::Result<T> + Send + 'static,
     ) -> Result<T, BucketError> {
-        let (root, name) = (Arc::clone(&self.0), name.to_owned());
+        let (root, name) = (Arc::clone(&self.root), name.to_owned());
         if name.starts_with('/') || name.split('/').any(|part| part.starts_with('.')) {
             return Err(BucketError::Missing { name });
         }
+        let had_objects = self.had_objects.load(Ordering::Relaxed);
         let done = tokio::task::spawn_blocking(move || {
-            let result = fs::metadata(&root).and_then(|_| work(&root, &name));
+            let result = check_root(&root, had_objects).and_then(|()| work(&root, &name));
             result.map_err(|error| {
                 let text = format!("{}: {error}", root.display());
                 match error.kind() {
@@ -51,7 +64,8 @@ impl Directory {
 impl Backend for Directory {
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         let written = self.run(name, move |root, name| put(root, name, &bytes));
-        written.await.map_err(|error| match error {
+        let written = written.await.inspect(|()| self.expect_objects());
+        written.map_err(|error| match error {
             BucketError::Missing { name } => {
                 BucketError::Unreachable(format!("the folder of {name} was deleted meanwhile"))
             }
@@ -101,6 +115,24 @@ impl Backend for Directory {
         })
         .await
     }
+
+    fn expect_objects(&self) {
+        self.had_objects.store(true, Ordering::Relaxed);
+    }
+}
+
+fn check_root(root: &Path, had_objects: bool) -> io::Result<()> {
+    if !had_objects {
+        return fs::metadata(root).map(drop);
+    }
+    for file in fs::read_dir(root)? {
+        if file?.path().is_dir() {
+            return Ok(());
+        }
+    }
+    Err(io::Error::other(
+        "the directory had objects, and is empty: mount its volume. If they are lost, create the folder `owners` in it",
+    ))
 }
 
 /// The folders of an object, from the top.
@@ -123,18 +155,25 @@ fn create_folder(path: &Path) -> io::Result<()> {
     }
 }
 
-fn put(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let incomplete = root.join(INCOMPLETE);
-    create_folder(&incomplete)?;
-    for file in fs::read_dir(&incomplete)?.flatten() {
+fn remove_abandoned(incomplete: &Path, now: SystemTime) -> io::Result<()> {
+    let is_old = |written| (now.duration_since(written)).is_ok_and(|age| age > INCOMPLETE_AGE_MAX);
+    for file in fs::read_dir(incomplete)?.flatten() {
         let written = file.metadata().and_then(|it| it.modified());
-        if written.is_ok_and(|it| it.elapsed().is_ok_and(|age| age > INCOMPLETE_AGE_MAX)) {
+        if written.is_ok_and(is_old) {
             let _ = fs::remove_file(file.path());
         }
     }
+    Ok(())
+}
+
+fn put(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let incomplete = root.join(INCOMPLETE);
+    create_folder(&incomplete)?;
     let temporary = incomplete.join(format!("{:032x}", fastrand::u128(..)));
     let mut file = File::create_new(&temporary)?;
     let mut write = || {
+        // The clock of the file system may differ from that of this process.
+        remove_abandoned(&incomplete, file.metadata()?.modified()?)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         folders(root, name).try_for_each(|it| create_folder(&it))?;

@@ -10,7 +10,7 @@
 // clap prints these doc comments as `--help`, and a terminal does not render backticks.
 #![allow(clippy::doc_markdown)]
 
-mod backup;
+pub(crate) mod backup;
 mod batch;
 mod bench;
 mod check;

@@ -56,15 +56,15 @@ pub async fn run(options: StandaloneOptions) -> anyhow::Result<()> {
     let signal = tokio::select! {
         signal = signal => signal?,
         Some(error) = OptionFuture::from(backup.as_ref().map(ServerBackup::run)) => {
-            server.stop(&components, None, grace).await;
+            server.stop(&components, None, grace).await?;
             return Err(error);
         }
     };
     info!(signal, "stopping");
-    server.stop(&components, backup.as_ref(), grace).await;
+    let backed_up = server.stop(&components, backup.as_ref(), grace).await;
     restore::mark_stopped(&options.data_dir);
     info!("stopped");
-    Ok(())
+    backed_up
 }
 
 async fn start(

@@ -57,7 +57,10 @@ async fn a_number_is_not_accepted_while_its_record_cannot_be_read() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     let record = json!({"StreamName": "s", "PartitionKey": "a", "Data": "AA=="});
     let put = call(&server, Action::PutRecord, &record).await.unwrap();
-    running.stop(&server, None, Duration::from_secs(10)).await;
+    running
+        .stop(&server, None, Duration::from_secs(10))
+        .await
+        .unwrap();
 
     // After a restart, the record is in no cache.
     let server = assemble(&store, &options).await;

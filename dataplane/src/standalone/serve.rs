@@ -357,12 +357,13 @@ impl RunningServer {
     }
 
     /// Stops accepting requests, finishes those in flight, then stops the background tasks and the shards.
+    /// Fails if `backup` lacks the last records.
     pub(super) async fn stop(
         self,
         components: &Components,
         backup: Option<&ServerBackup>,
         grace: Duration,
-    ) {
+    ) -> anyhow::Result<()> {
         self.stop_pipes.cancel();
         self.pipe_tasks.close();
         // They store their positions and release their leases with requests.
@@ -382,10 +383,12 @@ impl RunningServer {
                 "background tasks did not finish within the grace period; they continue after the next start"
             );
         }
-        if let Some(backup) = backup {
-            backup.finish(grace).await;
-        }
+        let backed_up = match backup {
+            Some(backup) => backup.finish(grace).await,
+            None => Ok(()),
+        };
         components.served.registry.stop().await;
+        backed_up
     }
 }
 

@@ -276,7 +276,7 @@ pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, S
     };
     if text == FORMAT_OF_PARTIAL_COPY {
         return Err(invalid(
-            "`anabranch restore` has not finished: if it was interrupted, empty the directory and run it again",
+            "`anabranch restore` has not finished: if it was interrupted, run it again. Unless it reads a bucket, empty the directory first",
         ));
     }
     let mut lines = text.lines();

@@ -224,7 +224,8 @@ impl Server {
     pub(super) async fn stop(self) {
         self.running
             .stop(&self.components, None, Duration::from_secs(10))
-            .await;
+            .await
+            .unwrap();
     }
 
     /// The time of the gateway.

@@ -41,13 +41,23 @@ pub(crate) fn database(options: &RocksOptions) -> Options {
 /// Options without a method in the Rust binding.
 pub(crate) const DATABASE_OPTIONS_TEXT: &str = "avoid_flush_during_shutdown=true;";
 
+/// Remembers where the last key of each shard went into the memtable. Its next key follows that one, and needs no search.
+const LOG_OPTIONS_TEXT: &str =
+    "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.16;";
+
 pub(crate) fn column_families(options: &RocksOptions) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_lru_cache(options.block_cache_bytes);
     let names = Family::ALL.map(Family::name).into_iter();
     let names = names.chain(["default"]);
-    names
-        .map(|name| ColumnFamilyDescriptor::new(name, column_family(&cache)))
-        .collect()
+    let descriptor = |name| {
+        let mut options = column_family(&cache);
+        if name == Family::Log.name() {
+            let with_hints = options.get_options_from_string(LOG_OPTIONS_TEXT);
+            options = with_hints.expect("RocksDB has this option");
+        }
+        ColumnFamilyDescriptor::new(name, options)
+    };
+    names.map(descriptor).collect()
 }
 
 fn column_family(cache: &Cache) -> Options {

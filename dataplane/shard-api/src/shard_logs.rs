@@ -2,7 +2,7 @@
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::reshard::ShardFacts;
-use anabranch_domain::{ShardId, StreamName, Timestamp};
+use anabranch_domain::{ShardId, StreamName, Timestamp, with_causes};
 use futures_util::future::BoxFuture;
 
 /// A shard and the name of its stream.
@@ -64,6 +64,20 @@ pub enum LogsError {
     #[error("a command with a newer epoch was already applied")]
     StaleEpoch,
     /// The log failed, or its response was lost. The caller can retry.
-    #[error("shard log command failed")]
-    Failed(#[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("shard log command failed: {}", with_causes(&**.0))]
+    Failed(Box<dyn std::error::Error + Send + Sync>),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A JSON log line has only the outermost text of an error.
+    #[test]
+    fn a_failure_names_its_cause_once() {
+        let failure = LogsError::Failed("the pod has no address".into());
+        let text = "shard log command failed: the pod has no address";
+        assert_eq!(failure.to_string(), text);
+        assert_eq!(with_causes(&failure), text);
+    }
 }

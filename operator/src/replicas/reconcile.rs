@@ -8,6 +8,7 @@ use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{KubernetesCatalog, VoterReport, with_causes};
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::ShardStatus;
+use anabranch_net::LogLimit;
 use anabranch_shard_api::{Disk, RemoteShards, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
 use tokio::sync::mpsc;
@@ -186,7 +187,11 @@ impl ReplicaController {
             Err(failure) => Err(failure),
         };
         has_changed.unwrap_or_else(|failure| {
-            warn!(stream = %target.stream, shard = %shard.id, %failure, "reconcile of replicas failed, retrying");
+            // A pod that is down fails all its shards.
+            static FAILURES: LogLimit = LogLimit::every(Duration::from_secs(1));
+            if let Some(unlogged) = FAILURES.count() {
+                warn!(stream = %target.stream, shard = %shard.id, %failure, unlogged, "reconcile of replicas failed, retrying");
+            }
             let stream = Some(target.stream.as_str());
             self.failures.record(stream, WORK, &with_causes(&failure), Instant::now());
             false

@@ -1,4 +1,4 @@
-"""A server that notices a copy of its data directory replaces its shards, unless it knows that nothing is lost."""
+"""A server that notices a copy of its data directory replaces its shards, unless nothing is lost or programs may name them."""
 
 from __future__ import annotations
 
@@ -15,6 +15,14 @@ from harness.server import Server
 
 FIRST = "shardId-000000000000"
 NewStream = Callable[[Server, int], str]
+
+
+def changing_stream(server: Server, new_stream: NewStream) -> str:
+    """A stream with a reshard, which has left its one shard as it is."""
+    stream = new_stream(server.start(), 1)
+    k.client(server).update_shard_count(StreamName=stream, TargetShardCount=1, ScalingType="UNIFORM_SCALING")
+    k.wait_active(k.client(server), stream)
+    return stream
 
 
 def put(server: Server, stream: str, data: bytes) -> dict[str, str]:
@@ -48,7 +56,7 @@ def copy(source: Path, target: Path) -> Path:
 def test_no_position_from_the_lost_part_skips_a_record(
     server: Server, new_stream: NewStream, tmp_path: Path, place: str, is_created_again: bool
 ) -> None:
-    stream = new_stream(server.start(), 1)
+    stream = changing_stream(server, new_stream)
     put(server, stream, b"kept")
     server.stop()
     backup = copy(server.data_dir, tmp_path / "backup")
@@ -78,7 +86,7 @@ def test_no_position_from_the_lost_part_skips_a_record(
 def test_a_copy_of_a_running_server_is_outdated_although_the_original_has_not_started_again(
     server: Server, new_stream: NewStream, tmp_path: Path
 ) -> None:
-    stream = new_stream(server.start(), 1)
+    stream = changing_stream(server, new_stream)
     put(server, stream, b"kept")
     server.kill()
     server.data_dir = copy(server.data_dir, tmp_path / "backup")
@@ -90,7 +98,7 @@ def test_a_clock_that_repeats_itself_repeats_no_number(server: Server, new_strea
     clock = Clock(tmp_path / "clock")
     clock.set("2030-01-01 00:00:00")
     server.env = clock.environment()
-    stream = new_stream(server.start(), 1)
+    stream = changing_stream(server, new_stream)
     put(server, stream, b"kept")
     server.stop()
     backup = copy(server.data_dir, tmp_path / "backup")
@@ -106,7 +114,7 @@ def test_a_clock_that_repeats_itself_repeats_no_number(server: Server, new_strea
 def test_copies_of_a_stopped_and_unchanged_directory_keep_its_shards(
     server: Server, new_stream: NewStream, tmp_path: Path
 ) -> None:
-    stream = new_stream(server.start(), 1)
+    stream = changing_stream(server, new_stream)
     put(server, stream, b"kept")
     server.stop()
     fixture = server.data_dir
@@ -116,11 +124,10 @@ def test_copies_of_a_stopped_and_unchanged_directory_keep_its_shards(
         server.stop()
 
 
-@pytest.mark.parametrize("reason", ["flag", "deleted file", "no records"])
+@pytest.mark.parametrize("reason", ["flag", "deleted file", "fixed shards"])
 def test_a_moved_directory_keeps_its_shards(server: Server, new_stream: NewStream, tmp_path: Path, reason: str) -> None:
-    stream = new_stream(server.start(), 1)
-    if reason != "no records":
-        put(server, stream, b"kept")
+    stream = new_stream(server.start(), 1) if reason == "fixed shards" else changing_stream(server, new_stream)
+    put(server, stream, b"kept")
     server.stop()
     original, server.data_dir = server.data_dir, copy(server.data_dir, tmp_path / "moved")
     shutil.rmtree(original)
@@ -130,3 +137,14 @@ def test_a_moved_directory_keeps_its_shards(server: Server, new_stream: NewStrea
     assert put(server.start(), stream, b"new")["ShardId"] == FIRST
     server.extra_args = []
     assert ids(server.restart(), stream) == {FIRST}
+
+
+def test_a_copy_replaces_the_shards_of_a_stream_on_demand(server: Server, tmp_path: Path) -> None:
+    kinesis = k.client(server.start())
+    kinesis.create_stream(StreamName="elastic", StreamModeDetails={"StreamMode": "ON_DEMAND"})
+    k.wait_active(kinesis, "elastic")
+    put(server, "elastic", b"kept")
+    before = ids(server, "elastic")
+    server.kill()
+    server.data_dir = copy(server.data_dir, tmp_path / "backup")
+    assert put(server.start(), "elastic", b"new")["ShardId"] not in before

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anabranch_catalog::Executor;
-use anabranch_domain::catalog::{Stream, StreamStatus};
+use anabranch_domain::catalog::{Stream, StreamMode, StreamStatus};
 use anabranch_shard_api::{ServerProblem, ShardLogs};
 use anyhow::Context as _;
 use tracing::{info, warn};
@@ -63,28 +63,31 @@ async fn protect_copy(
     components: &Components,
 ) -> anyhow::Result<()> {
     let (snapshot, mut streams) = (components.services.snapshot(), Vec::new());
+    let mut is_at_risk = false;
     for stream in snapshot.streams.values() {
-        let is_wanted = !options.keeps_shards
+        let may_be_outdated = !options.keeps_shards
             && !stream.name.is_internal()
             && !is_unused(stream, components).await;
+        is_at_risk |= may_be_outdated;
         // The logs must follow what an interrupted start has written to the catalog.
-        if is_wanted || is_replaced(stream, id) {
+        if (may_be_outdated && !has_fixed_shards(stream)) || is_replaced(stream, id) {
             streams.push(Arc::clone(stream));
         }
     }
-    if streams.is_empty() {
+    if streams.is_empty() && !is_at_risk {
         info!("the data directory was copied or moved, and keeps its shards");
         return Ok(());
     }
-    let advice = "Consumers continue as after a reshard. One with a position that the copy lacks gets an error. To keep the shards of \
-                  a directory that you move, start it with --keep-shards. The next start ends this warning.";
+    let advice = "Streams that are on demand or were resharded get new shards, unless you start with --keep-shards. If a server has \
+                  used the original after the copy, stop this one and run `anabranch restore`, which protects the consumers of all \
+                  streams. The next start ends this warning.";
     warn!(
-        streams = streams.len(),
-        advice, "replacing the open shards, because the data directory was copied or moved"
+        replaced_streams = streams.len(),
+        advice, "the data directory was copied or moved"
     );
     let marker = Marker::with_id(id);
     replace(&streams, marker, &options.data_dir, components).await?;
-    let text = "The data directory was copied or moved, and may be outdated. So its streams with records have new shards.";
+    let text = "The data directory was copied or moved, and may be outdated.";
     let problem = ServerProblem::warning(text.to_owned(), advice);
     components.served.registry.report_start(problem);
     Ok(())
@@ -94,8 +97,16 @@ fn is_replaced(stream: &Stream, restore: u64) -> bool {
     stream.lost_shards.iter().any(|it| it.restore == restore)
 }
 
-/// Whether the stream has never had a record or a reshard. Images and test fixtures have such streams, and their programs expect
-/// the first shard IDs.
+fn was_resharded(stream: &Stream) -> bool {
+    !stream.reshards.is_empty() || stream.shards.values().any(|it| it.parent.is_some())
+}
+
+/// Programs may name the shards of such a stream, as those of images and test fixtures do.
+fn has_fixed_shards(stream: &Stream) -> bool {
+    stream.mode == StreamMode::Provisioned && !was_resharded(stream)
+}
+
+/// Whether the stream has never had a record or a reshard.
 async fn is_unused(stream: &Stream, components: &Components) -> bool {
     if matches!(
         stream.status,
@@ -105,11 +116,11 @@ async fn is_unused(stream: &Stream, components: &Components) -> bool {
     }
     for shard in stream.shards.values() {
         let end = || components.services.shards.high_watermark(stream, shard);
-        if shard.parent.is_some() || !end().await.is_ok_and(|it| it.next_ordinal == 0) {
+        if !end().await.is_ok_and(|it| it.next_ordinal == 0) {
             return false;
         }
     }
-    stream.reshards.is_empty()
+    !was_resharded(stream)
 }
 
 /// Returns false if a log is damaged. `marker` is then stored for the next start.

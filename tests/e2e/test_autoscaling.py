@@ -338,6 +338,9 @@ def test_a_provisioned_stream_is_left_alone(measured: Installation) -> None:
 @pytest.mark.nightly
 def test_without_load_shards_are_merged_back(measured: Installation) -> None:
     """The stream of the step, whose load ended when that story did: its last, so that it need not wait for it alone."""
+    if "datastream.anabranch.dev/step" not in measured.kubectl("get", "datastreams", "--output", "name").split():
+        # Another worker has run that story.
+        test_a_step_is_answered(measured)
     measured.until("it is merged back", lambda: open_shards(measured, "step") == 1, 420)
     merged = reshards(measured, "step")
     assert any(it["spec"]["trigger"] == "WriteLoadLow" and "to 1 " in it["spec"]["reason"] for it in merged), merged

@@ -9,7 +9,7 @@ import ssl
 import subprocess
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
@@ -48,8 +48,10 @@ class Site:
     minio: Minio
     proxy: BucketProxy
     folder: Path
+    namespaces: list[str] = field(default_factory=list)
 
     def prepare(self, namespace: str) -> Installation:
+        self.namespaces.append(namespace)
         make_namespace(self.cluster, namespace)
         installation = Installation(self.cluster, namespace, [])
         run(installation, f"BUCKET_KEY_ID={ACCESS_KEY} BUCKET_SECRET={SECRET_KEY}\n{SECRETS}", self.folder)
@@ -90,9 +92,10 @@ def site(cluster: Cluster, tmp_path: Path) -> Iterator[Site]:
     host = cluster.state.addresses.host_end
     with Minio() as minio, BucketProxy(minio.endpoint, 0.03, host, certificate(tmp_path, host)) as proxy:
         subprocess.run(["bash", "-c", NEW_KEY.removeprefix("$ ")], cwd=tmp_path, check=True)
-        yield Site(cluster, minio, proxy, tmp_path)
-    namespaces = ("bucket-old", "bucket-new", "bucket-moved", "bucket-back")
-    cluster.kubectl("delete", "namespace", "--wait=false", "--ignore-not-found", *namespaces)
+        made = Site(cluster, minio, proxy, tmp_path)
+        yield made
+    for namespace in made.namespaces:
+        cluster.kubectl("delete", "namespace", "--wait=false", "--ignore-not-found", namespace)
 
 
 def numbered(kinesis, stream: str) -> dict[int, int]:
@@ -210,7 +213,8 @@ def test_a_release_that_stays_returns_to_an_earlier_time_although_its_operator_i
     # For 30 seconds the worker looks for positions to remove, which would create the internal stream again.
     time.sleep(40)
     for kind in ("datastreams", "shardpools", "pvc"):
-        back.kubectl("delete", kind, "--all", "--timeout=180s")
+        # A pool can be deleted only after its status has dropped the streams.
+        back.until(f"{kind} are deleted", lambda kind=kind: back.kubectl("delete", kind, "--all", "--timeout=180s") is not None)
     stop_operator(back)
     site.proxy.fault = lambda _: None
     values = site.values(**RESTORE, restoreTo=wanted, backupInterval="2s")

@@ -145,7 +145,7 @@ def test_lease_tables_and_a_pipe_continue_at_their_positions(site):
         put(site.recover("--read-only", *key), b"4")
         time.sleep(1)
         assert seen() == [1, 2, 3]
-    assert "the Secret hook" in site.restore("--dry-run", code=3)[1].stdout
+    assert "the Secret hook" in site.restore("--dry-run", "--allow-missing", code=3)[1].stdout
 
 
 def test_an_encrypted_stream_stays_encrypted_and_needs_its_keys(site):

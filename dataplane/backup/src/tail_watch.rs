@@ -62,8 +62,8 @@ impl TailWatch {
             self.seen.remove(name);
         }
         let kept = collected();
-        let lost = changed.into_iter().find(|it| is_from(it, kept));
-        let loss = lost.map(|name| {
+        let first_needed = changed.into_iter().find(|it| is_from(it, kept));
+        let loss = first_needed.map(|name| {
             if listed.contains_key(&name) {
                 BucketError::damaged(&name, "its size has changed")
             } else {

@@ -9,7 +9,7 @@ use anabranch_backup::owners;
 use anabranch_catalog_kube::{BucketState, RestoreRequest};
 use anabranch_domain::backup::BackupStatus;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::ResourceExt as _;
+use kube::ResourceExt;
 use kube::api::ListParams;
 use tracing::warn;
 
@@ -104,7 +104,7 @@ impl BackupController {
         let claims = claims.list_metadata(&of_shard_pods).await?;
         let mut streams = self.catalog.data_streams();
         streams.retain(|it| it.status.as_ref().is_some_and(|it| it.stream_uid.is_some()));
-        let streams: BTreeSet<_> = streams.iter().map(|it| it.name_any()).collect();
+        let streams: BTreeSet<_> = streams.iter().map(ResourceExt::name_any).collect();
         let shards = self.catalog.shard_origins().into_keys();
         let mut all: Vec<_> = if streams.is_empty() {
             shards.map(|it| format!("the Shards of {it}")).collect()
@@ -112,7 +112,7 @@ impl BackupController {
             let streams = streams.iter();
             streams.map(|it| format!("the DataStream {it}")).collect()
         };
-        let claims = claims.iter().map(|it| it.name_any());
+        let claims = claims.iter().map(ResourceExt::name_any);
         all.extend(claims.map(|it| format!("the PersistentVolumeClaim {it}")));
         if all.len() > NAMED_MAX {
             let more = all.split_off(NAMED_MAX).len();

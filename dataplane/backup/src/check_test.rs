@@ -150,7 +150,7 @@ impl Chunked {
 
 #[tokio::test]
 async fn a_lost_chunk_of_10_000_slow_shards_is_noticed_within_ten_minutes() {
-    let mut site = Chunked::new(&[4; 10_000]);
+    let mut site = Chunked::new(&vec![4; 10_000]);
     site.within(1, |it| it.full_check.is_some() && it.loss.is_none())
         .await;
     assert!(site.listings() <= 64, "{}", site.listings());
@@ -268,16 +268,14 @@ async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
             expected.push((lost.shard, lost.first_index..lost.end_index));
         }
         let gaps = Survey::of(&site.bucket, &site.point).await.unwrap().gaps;
-        assert_eq!(
-            Vec::from_iter(gaps.into_iter().map(|it| (it.shard, it.indexes))),
-            expected
-        );
+        let gaps: Vec<_> = gaps.into_iter().map(|it| (it.shard, it.indexes)).collect();
+        assert_eq!(gaps, expected);
     }
 }
 
 #[tokio::test]
 async fn one_failed_check_is_not_reported_and_delays_the_first_result_by_a_minute() {
-    let mut site = Chunked::new(&[1; 10_000]);
+    let mut site = Chunked::new(&vec![1; 10_000]);
     site.deny(Some("shards/"));
     site.round().await;
     assert_eq!(

@@ -1,16 +1,20 @@
-"""Three shard pods, of which one has a wrong clock."""
+"""Three shard pods with wrong clocks."""
 
 from __future__ import annotations
 
 import base64
+import os
+import shutil
+import time
+from pathlib import Path
 
 import pytest
 
 from harness import kinesis as k
 from harness.clock import needs_faketime
-from releases.archive import START, FixedClock
+from releases.archive import HOUR, START, FixedClock
 from releases.pods import Pods, append_request, can_unshare, shard
-from releases.stored_pods import lead
+from releases.stored_pods import api_server, lead
 
 
 @needs_faketime
@@ -35,3 +39,37 @@ def test_a_leader_with_a_wrong_clock_uses_the_time_of_the_other_two(tmp_path, er
         before = right.now()
         arrival = pods.at_leader("Append", **append_request(0, "second")).appended.arrival_ms / 1000
         assert before - 10 < arrival < right.now() + 10
+
+
+@needs_faketime
+@pytest.mark.nightly
+@pytest.mark.skipif(os.geteuid() != 0, reason="the API server needs root")
+def test_records_outlast_the_replacement_of_all_volumes_after_a_long_stop(tmp_path):
+    (tmp_path / "keys.yaml").write_text(f"default: {base64.b64encode(bytes(32)).decode()}\n")
+    clock = FixedClock(tmp_path / "clock", START)
+    with api_server(Path(__file__).parents[2], tmp_path) as port, Pods(tmp_path, tmp_path, clock, port) as pods:
+        for pod in pods.all:
+            pod.start()
+        members = [pod.replica() for pod in pods.all]
+        for pod in pods.all:
+            assert not pod.call("Create", shard=shard(0, initial_members=members)).HasField("refused")
+        pods.append(0, "stays")
+        for pod in pods.all:
+            k.eventually(lambda pod=pod: "clock history" in pod.log(), what="a clock history")
+        stored = k.eventually(lambda: (it := pods.all[0].state(0)) and it["entries"], what="the records")
+        for pod in pods.all:
+            assert pod.stop() == 0
+        clock.move_to(START + 30 * 24 * HOUR)
+        for pod in pods.all:
+            pod.start()
+        for pod in pods.all:
+            assert pod.stop() == 0
+            shutil.rmtree(pod.data_dir)
+            pod.start()
+            assert not pod.call("Create", shard=shard(0, is_joining=True)).HasField("refused")
+            members = [it.replica() for it in pods.all]
+            k.eventually(lambda m=members: pods.at_leader("ChangeReplicas", shard=shard(0), desired=m).is_done, what="3 voters")
+            k.eventually(lambda pod=pod: "30 days ahead" in pod.call("Describe").clock_problem, what="the doubt of the others")
+        # Three retention intervals.
+        time.sleep(3)
+        assert [pod.state(0)["entries"] for pod in pods.all] == [stored] * 3

@@ -35,6 +35,11 @@ pub trait Clock: Send + Sync + 'static {
         false
     }
 
+    /// What another process needs to continue this clock. `None` while it does not know how old records are.
+    fn history(&self) -> Option<ClockHistory> {
+        None
+    }
+
     /// Why this clock does not follow the system clock in everything.
     fn doubt(&self) -> Option<ClockDoubt> {
         None

@@ -31,6 +31,8 @@ pub struct PodBucket {
     pub unreadable: Option<String>,
     /// The time that has certainly come by its guarded clock.
     pub earliest: Option<Timestamp>,
+    /// The history of that clock, as JSON. Empty if the pod has none.
+    pub clock_history: String,
 }
 
 impl RemoteShards {
@@ -51,6 +53,7 @@ impl RemoteShards {
                 unreadable: Some(response.unreadable).filter(|it| !it.is_empty()),
                 earliest: Some(Timestamp::from_millis(response.earliest_ms))
                     .filter(|it| *it > Timestamp::EPOCH),
+                clock_history: response.clock_history,
             }),
             Err(status) if status.code() == Code::Unimplemented => Ok(PodBucket::default()),
             Err(status) => Err(describe(&status)),

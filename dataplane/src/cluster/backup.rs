@@ -230,6 +230,7 @@ impl BackupService for BackupServer {
             has_sole_copies,
             key_fingerprints: self.keys.fingerprints(),
             earliest_ms: self.served.registry.clock().earliest().as_millis(),
+            clock_history: super::pod_clock::history_text(self.served.registry.clock()),
             unreadable: self
                 .served
                 .registry

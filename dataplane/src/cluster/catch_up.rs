@@ -41,7 +41,7 @@ impl Readiness {
         self,
         pod: PodName,
         catalog: Arc<KubernetesCatalog>,
-        pods: RemoteShards,
+        pods: Arc<RemoteShards>,
     ) {
         // An empty volume does not know which replicas it lacks.
         self.set(Err(

@@ -40,7 +40,7 @@ use super::archives::Archiver;
 use super::backup::BackupServer;
 use super::catalog_copy::{copy_catalog, trim_orphaned_logs};
 use super::catch_up::Readiness;
-use super::restored_clock::{follow_restores, restore_stop};
+use super::pod_clock;
 use crate::closed_store::{ClosedStore, Owner};
 use crate::preflight::check_ports;
 use crate::standalone::assemble::{account, open_and_answer_probes, restore_tables, shard_limits};
@@ -120,10 +120,10 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let settings = (&options.storage, &registry);
     let on_volume = (&stored[..], Some(&*manifest));
     tiering::connect(&served.registry, bucket, on_volume, settings).await?;
-    let restore = restore_stop(&options, &keeper).await?;
+    let bucket_state = pod_clock::bucket_state(&options, &keeper).await?;
     let backup = BackupServer::start(&options, &service, (&tasks, &stop_background)).await?;
     let registry = Arc::clone(&served.registry);
-    keeper.resume(&registry, &stored, restore).await;
+    pod_clock::resume(&keeper, &registry, &stored, &bucket_state).await;
     let recalled = registry.recall_faults(&stored).await;
     recalled.context("read the list of damaged entries")?;
     // After the registration: a shard that retention uses before it would start without its replicas.
@@ -358,13 +358,15 @@ async fn start_background_tasks(
     let client = super::client().await?;
     if served.registry.tier().is_some() {
         let states = BucketStates::new(client.clone(), &options.cluster.namespace);
-        let following = follow_restores(states, keeper.clone());
+        let following = pod_clock::follow_restores(states, keeper.clone());
         tasks.spawn(ends.clone().run_until_cancelled_owned(following));
     }
     let (asked, of) = (client.clone(), options.cluster.namespace.clone());
     let (own, registry) = (options.pod.clone(), Arc::clone(&served.registry));
     let addresses = PodAddresses::Known(Arc::clone(&known));
     let pods = RemoteShards::with_connector(connector, addresses, KeyFile::none().ring());
+    let pods = Arc::new(pods);
+    let others = (Arc::clone(&known), Arc::clone(&pods));
     let finding = async move {
         follow_pod_addresses(asked, &of, |pods| {
             let was_deleted = known.pods().contains(&own) && !pods.contains_key(&own);
@@ -386,6 +388,9 @@ async fn start_background_tasks(
         Arc::clone(served),
         ends.clone(),
     ));
+    let (guarded, own) = (Arc::clone(&keeper.clock), options.pod.clone());
+    let inheriting = pod_clock::inherit(guarded, Arc::clone(&catalog) as _, own, others);
+    tasks.spawn(ends.clone().run_until_cancelled_owned(inheriting));
     tasks.spawn(keeper.run(Arc::clone(&catalog) as _, ends.clone()));
     let catching_up = readiness.follow_catch_up(options.pod.clone(), Arc::clone(&catalog), pods);
     tasks.spawn(ends.clone().run_until_cancelled_owned(catching_up));

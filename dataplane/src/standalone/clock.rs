@@ -90,7 +90,14 @@ impl ClockKeeper {
 
     /// Whether [`Self::resume`] will find nothing that says how old the records are.
     pub(crate) fn lacks_history(&self) -> bool {
-        !self.is_trusted && self.cache.load::<ClockHistory>(HISTORY).is_none()
+        let saved = self.cache.load::<Option<ClockHistory>>(HISTORY);
+        !self.is_trusted && saved.flatten().is_none()
+    }
+
+    /// Whether the volume of a shard pod has never had a history. Its file says `null` until then, because logs may come first.
+    pub(crate) fn is_new_volume(&self, stored: &[(ShardUid, InitialState)]) -> bool {
+        let saved = self.cache.load::<Option<ClockHistory>>(HISTORY);
+        !self.is_trusted && saved.map_or(stored.is_empty(), |it| it.is_none())
     }
 
     /// See [`GuardedClock::note_restore`].
@@ -134,7 +141,7 @@ impl ClockKeeper {
         self.save().await;
     }
 
-    async fn save(&self) {
+    pub(crate) async fn save(&self) {
         let (cache, history) = (self.cache.clone(), self.clock.history());
         // The cache logs a failure.
         let _ = tokio::task::spawn_blocking(move || cache.save(HISTORY, &history)).await;

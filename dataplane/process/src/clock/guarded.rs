@@ -18,7 +18,7 @@ type OtherClocks = Box<dyn Fn() -> Vec<Option<Timestamp>> + Send + Sync>;
 
 /// Follows the system clock, but measures age by the monotonic clock, so that no jump makes anything older.
 ///
-/// Nothing expires before one of the `resume` methods is called.
+/// Nothing expires before one of the `resume` methods or [`Self::inherit`] is called.
 pub struct GuardedClock {
     system: Arc<dyn Clock>,
     others: OnceLock<OtherClocks>,
@@ -78,14 +78,22 @@ impl GuardedClock {
         state.is_resumed = true;
     }
 
-    /// Tells that the records are from a backup, and have not aged between these times. A second call changes nothing.
-    pub fn note_restore(&self, (from, to): (Timestamp, Timestamp)) {
-        self.read().guard.history.prepend_stop(from, to);
+    /// Continues that history of other running processes which keeps records longest. Does nothing if this clock has one.
+    pub fn inherit(&self, histories: impl IntoIterator<Item = ClockHistory>) {
+        let mut state = self.read();
+        let lowest = histories.into_iter().min_by_key(|it| it.bounds().0);
+        if let Some(history) = lowest.filter(|_| !state.is_resumed) {
+            state.guard.history = history;
+            state.is_resumed = true;
+        }
     }
 
-    /// What to save for [`Self::resume`].
-    pub fn history(&self) -> ClockHistory {
-        self.read().guard.saved()
+    /// Tells that the records have not aged between these times, for example in a backup. That is enough of a history for a clock
+    /// without one. A second call changes nothing.
+    pub fn note_restore(&self, (from, to): (Timestamp, Timestamp)) {
+        let mut state = self.read();
+        state.guard.history.prepend_stop(from, to);
+        state.is_resumed = true;
     }
 
     /// Ends the doubt about jumps that are older than `age`, the longest retention period: what they held back has expired.
@@ -169,9 +177,18 @@ impl Clock for GuardedClock {
         state.is_resumed && state.guard.is_confirmed() && state.vote.is_some_and(is_agreed)
     }
 
+    fn history(&self) -> Option<ClockHistory> {
+        let state = self.read();
+        state.is_resumed.then(|| state.guard.saved())
+    }
+
     fn doubt(&self) -> Option<ClockDoubt> {
         let state = self.read();
         let outvoted = state.correction.map(ClockDoubt::Outvoted);
         outvoted.or_else(|| state.guard.doubt())
     }
 }
+
+#[cfg(test)]
+#[path = "guarded_test.rs"]
+mod tests;

@@ -1,0 +1,167 @@
+//! Gives the clock of a shard pod its history (ADR 14): from its volume, from a restore, from another pod, or else from the catalog.
+//!
+//! **Invariant:** a new volume never trusts the system clock. It gets records that are older than it, and would let them expire at once.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_catalog::Catalog;
+use anabranch_catalog_kube::{BucketState, BucketStates};
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::health::pods_with_replicas;
+use anabranch_domain::{InitialState, PodName, ShardUid, Timestamp};
+use anabranch_process::{Clock, ClockHistory, GuardedClock};
+use anabranch_shard::ShardRegistry;
+use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteShards};
+use anyhow::Context as _;
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+use super::ShardOptions;
+use crate::standalone::clock::ClockKeeper;
+
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long a new volume waits for a silent pod, if no other has a history. Enough for the start of a whole cluster.
+const SILENCE_MAX: Duration = Duration::from_mins(5);
+
+/// The state of the bucket, for [`resume`]. Only a volume without a history needs the Kubernetes API for it.
+pub(super) async fn bucket_state(
+    options: &ShardOptions,
+    keeper: &ClockKeeper,
+) -> anyhow::Result<BucketState> {
+    if options.storage.bucket.object_store.is_none() || !keeper.lacks_history() {
+        return Ok(BucketState::default());
+    }
+    let states = BucketStates::new(super::client().await?, &options.cluster.namespace);
+    let reading = async {
+        loop {
+            match states.read().await {
+                Ok(stored) => return stored.state,
+                Err(failure) => warn!(%failure, "state of the bucket not read, retrying"),
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    };
+    let read = timeout(READ_TIMEOUT, reading).await;
+    read.context("ask the Kubernetes API whether the records are from a backup")
+}
+
+/// Call it before the first write. Outside a restore, a new volume is left to [`inherit`].
+pub(super) async fn resume(
+    keeper: &ClockKeeper,
+    shards: &ShardRegistry,
+    stored: &[(ShardUid, InitialState)],
+    state: &BucketState,
+) {
+    if keeper.is_new_volume(stored) {
+        note_running_restore(keeper, state);
+        keeper.save().await;
+    } else {
+        keeper.resume(shards, stored, state.restore_stop()).await;
+    }
+}
+
+/// The stop of a completed restore says nothing about the stops and jumps since then.
+fn note_running_restore(keeper: &ClockKeeper, state: &BucketState) {
+    if let Some(stop) = state.restore.and(state.restore_stop()) {
+        keeper.note_restore(stop);
+    }
+}
+
+/// For a pod that has started while the operator was choosing the point. Runs until dropped.
+pub(super) async fn follow_restores(states: BucketStates, keeper: ClockKeeper) {
+    let note = |state: BucketState| note_running_restore(&keeper, &state);
+    states.follow(note).await;
+}
+
+/// What [`inherit`] gets from this pod.
+pub(super) fn history_text(clock: &dyn Clock) -> String {
+    let text = clock.history().map(|it| serde_json::to_string(&it));
+    text.and_then(Result::ok).unwrap_or_default()
+}
+
+/// Returns when `clock` has a history. An empty catalog may be unknown or lost, so it decides nothing.
+pub(super) async fn inherit(
+    clock: Arc<GuardedClock>,
+    catalog: Arc<dyn Catalog>,
+    own: PodName,
+    (addresses, pods): (Arc<KnownAddresses>, Arc<RemoteShards>),
+) {
+    let mut first_asked = None;
+    while clock.history().is_none() {
+        let snapshot = catalog.snapshot();
+        if let Some(created) = first_creation(&snapshot) {
+            let mut others: BTreeSet<_> = pods_with_replicas(&snapshot).cloned().collect();
+            others.extend(addresses.pods());
+            others.remove(&own);
+            let waited = first_asked.get_or_insert_with(Instant::now).elapsed();
+            let questions: Vec<_> = others.iter().map(|pod| pods.bucket_of(pod)).collect();
+            take_answers(&clock, &join_all(questions).await, created, waited);
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+fn first_creation(catalog: &Snapshot) -> Option<Timestamp> {
+    let streams = || catalog.streams.values();
+    let shards = streams().flat_map(|it| it.shards.values());
+    let times = streams().map(|it| it.created);
+    times.chain(shards.map(|it| it.created)).min()
+}
+
+/// If no pod has a history, all time from `created` to the start of this one is a stop. In a new installation, that is next to none.
+fn take_answers(
+    clock: &GuardedClock,
+    answers: &[Result<PodBucket, String>],
+    created: Timestamp,
+    waited: Duration,
+) {
+    let parse = |it: &PodBucket| serde_json::from_str::<ClockHistory>(&it.clock_history).ok();
+    clock.inherit(answers.iter().flatten().filter_map(parse));
+    if clock.history().is_some() {
+        info!("continuing the clock history of the other shard pods");
+    } else if answers.iter().all(Result::is_ok) || waited >= SILENCE_MAX {
+        info!("no shard pod has told a clock history: records age from the start of this one");
+        clock.note_restore((created, Timestamp::MAX));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_process::{ClockRules, SystemClock};
+
+    use super::*;
+
+    const DAY: Duration = Duration::from_hours(24);
+
+    #[test]
+    fn a_new_volume_takes_a_history_or_waits_for_silent_pods_or_counts_no_earlier_time() {
+        let new_volume = || GuardedClock::new(Arc::new(SystemClock), ClockRules::default());
+        let answer = |clock: &GuardedClock| {
+            Ok(PodBucket {
+                clock_history: history_text(clock),
+                ..PodBucket::default()
+            })
+        };
+        let stopped = SystemClock.now().minus(100 * DAY);
+        let (created, old) = (stopped.minus(100 * DAY), new_volume());
+        old.resume(ClockHistory::starting_at(stopped));
+        let (old, new, silent) = (answer(&old), answer(&new_volume()), Err(String::new()));
+        for (answers, waited, earliest) in [
+            (vec![&new, &silent, &old], Duration::ZERO, stopped),
+            (vec![&new, &silent], Duration::ZERO, Timestamp::EPOCH),
+            (vec![&new, &silent], SILENCE_MAX, created),
+            (vec![&new], Duration::ZERO, created),
+            (vec![], Duration::ZERO, created),
+        ] {
+            let (clock, answers) = (new_volume(), Vec::from_iter(answers.into_iter().cloned()));
+            take_answers(&clock, &answers, created, waited);
+            let range = earliest..earliest.plus(Duration::from_mins(1));
+            assert!(range.contains(&clock.earliest()), "{answers:?}");
+            assert!(clock.horizon(DAY) <= earliest, "{answers:?}");
+        }
+    }
+}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -20,6 +21,8 @@ ROOT = HERE.parents[1]
 BREAKS, NOTICED_BY = "Breaks: ", "Noticed by: "
 #: A test that hangs has noticed something too, and a build of everything takes long.
 TEST_SECONDS, BUILD_SECONDS = 300, 3600
+#: One package alone would select other features of the dependencies, and compile them again.
+FEATURES = ("--package", "anabranch-features")
 
 
 @dataclass(frozen=True)
@@ -78,9 +81,9 @@ class Copy:
         words = shlex.split(test)
         if words[:2] == ["cargo", "test"]:
             arguments = words[2 : words.index("--")] if "--" in words else words[2:]
-            command = ["cargo", "test", "--locked", "--no-run", *arguments]
+            command = ["cargo", "test", "--locked", "--no-run", *FEATURES, *arguments]
         else:
-            command = ["cargo", "build", "--locked", "--package", "anabranch"]
+            command = ["cargo", "build", "--locked", *FEATURES, "--package", "anabranch"]
         done = self.run(command, BUILD_SECONDS)
         if done.returncode != 0:
             raise SystemExit(f"mutations: this does not compile, so it proves nothing\n{done.stdout[-4000:]}")
@@ -95,19 +98,14 @@ class Copy:
                 # 1: tests ran and some failed. Anything else is pytest's own trouble.
                 ran, failed = done.returncode in (0, 1), done.returncode == 1
             else:
-                done = self.run(["cargo", "test", "--locked", *words[2:]], TEST_SECONDS)
-                ran = "test result: " in done.stdout and "running 0 tests" not in last_run(done.stdout)
+                done = self.run(["cargo", "test", "--locked", *FEATURES, *words[2:]], TEST_SECONDS)
+                ran = "test result: " in done.stdout and re.search(r"^running [1-9]", done.stdout, re.MULTILINE) is not None
                 failed = done.returncode != 0
         except subprocess.TimeoutExpired:
             return True, f"did not end within {TEST_SECONDS} s"
         if not ran:
             raise SystemExit(f"mutations: no test ran: {test}\n{done.stdout[-4000:]}")
         return failed, done.stdout
-
-
-def last_run(output: str) -> str:
-    """Of the last test binary that ran: the others were asked for nothing."""
-    return output[output.rfind("running ") :]
 
 
 def failures(output: str) -> str:

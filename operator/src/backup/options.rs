@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anabranch_backup::RecoveryKey;
 use anabranch_bucket::BucketArgs;
-use anabranch_crds::quantity;
+use anabranch_client::command;
 use anabranch_domain::Timestamp;
 use anabranch_domain::tiering::LOCAL_RETENTION_MIN;
 use anyhow::Context as _;
@@ -130,15 +130,15 @@ impl BackupArgs {
     }
 }
 
-fn parse_duration(text: &str) -> Result<Duration, &'static str> {
-    let duration = quantity::duration(text).filter(|it| !it.is_zero());
-    duration.ok_or("use a number with the unit s, m, h or d")
+fn parse_duration(text: &str) -> Result<Duration, String> {
+    let duration = Some(command::parse_duration(text)?).filter(|it| !it.is_zero());
+    duration.ok_or_else(|| "must be more than 0".to_owned())
 }
 
 /// Shard pods would not start with less.
-fn parse_local_retention(text: &str) -> Result<Duration, &'static str> {
-    let duration = Some(parse_duration(text)?).filter(|it| *it >= LOCAL_RETENTION_MIN);
-    duration.ok_or("must be at least 1m")
+fn parse_local_retention(text: &str) -> Result<Duration, String> {
+    let duration = Some(command::parse_duration(text)?).filter(|it| *it >= LOCAL_RETENTION_MIN);
+    duration.ok_or_else(|| "must be at least 1m".to_owned())
 }
 
 fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
@@ -169,11 +169,12 @@ mod tests {
     }
 
     #[test]
-    fn a_local_retention_that_shard_pods_refuse_is_refused() {
+    fn a_local_retention_is_accepted_if_shard_pods_accept_it() {
         let is_accepted = |time| {
             let command = BackupArgs::augment_args(Command::new("operator"));
             (command.try_get_matches_from(["operator", "--local-retention", time])).is_ok()
         };
-        assert_eq!(["59s", "60s", "1m"].map(is_accepted), [false, true, true]);
+        assert_eq!(["59s", "59", "1x"].map(is_accepted), [false; 3]);
+        assert_eq!(["60s", "60", "1m", "1min"].map(is_accepted), [true; 4]);
     }
 }

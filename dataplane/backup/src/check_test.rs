@@ -239,6 +239,27 @@ async fn a_rehearsal_names_a_changed_chunk_of_the_lease_tables() {
 }
 
 #[tokio::test]
+async fn a_verification_downloads_the_chunks_of_each_listing_before_the_next() {
+    let site = Site::new();
+    site.append(1_100);
+    let (log, mut span) = (site.log(), ShardEnd::default());
+    for entry in log.chunks(1) {
+        let (name, bytes) = build_chunk(entry, None);
+        site.backend.insert(&name.to_string(), bytes);
+        span.end_index = name.end_index;
+    }
+    let listings = Mutex::new(BTreeSet::new());
+    let progress = |_| {
+        let count = site.bucket.requests(Operation::List);
+        listings.lock().unwrap().insert(count);
+    };
+    let shard = log[0].key().shard;
+    let verified = crate::verify::verify_chunks(&site.bucket, shard, &span, &progress).await;
+    assert_eq!(verified.unwrap(), log.len());
+    assert_eq!(listings.into_inner().unwrap(), [1, 2].into());
+}
+
+#[tokio::test]
 async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
     let mut random = Rng::with_seed(1);
     let counts = [0, 1, 2, 7, 30, 499, 500, 998, 999, 1_000, 1_001, 3_000];

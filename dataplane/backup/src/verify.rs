@@ -1,12 +1,12 @@
 //! Downloads objects only to check them. Nothing else notices changed bytes in records before they are needed.
 
-use anabranch_bucket::{Bucket, Listed};
+use anabranch_bucket::{Bucket, CHUNKS_PAGE, Listed};
 use anabranch_domain::ShardUid;
 use anabranch_domain::tiering::ShardEnd;
 use futures_util::future::{join_all, try_join_all};
 
 use crate::restore::{Found, Progress, batches, download};
-use crate::survey::{Depth, list_chunks};
+use crate::survey::Depth;
 use crate::{BackupError, CONCURRENT_TRANSFERS, Survey};
 
 /// Checks all objects that have entries of `found`. Returns their number.
@@ -67,17 +67,23 @@ async fn damaged_tails(
     Ok(damage)
 }
 
-/// Returns their number.
-async fn verify_chunks(
+/// Returns their number. Holds the names of one listing, because a year of a full shard has millions.
+pub(crate) async fn verify_chunks(
     bucket: &Bucket,
     shard: ShardUid,
     span: &ShardEnd,
     progress: Progress<'_>,
 ) -> Result<usize, BackupError> {
-    let chunks = list_chunks(bucket, shard, span.start_index..span.end_index).await?;
-    for chunks in chunks.chunks(CONCURRENT_TRANSFERS) {
-        try_join_all(chunks.iter().map(|chunk| bucket.get_chunk(chunk))).await?;
-        progress(chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum());
+    let (mut from, mut count) = (span.start_index, 0);
+    while from < span.end_index {
+        let mut page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
+        from = (page.get(CHUNKS_PAGE - 1)).map_or(u64::MAX, |last| last.end_index);
+        page.retain(|it| it.first_index < span.end_index);
+        for chunks in page.chunks(CONCURRENT_TRANSFERS) {
+            try_join_all(chunks.iter().map(|chunk| bucket.get_chunk(chunk))).await?;
+            progress(chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum());
+        }
+        count += page.len();
     }
-    Ok(chunks.len())
+    Ok(count)
 }

@@ -31,7 +31,6 @@ mod metrics;
 mod model_test;
 mod objects;
 pub mod owners;
-mod point_encoder;
 pub mod restore;
 mod rewinds;
 mod rounds;

@@ -158,15 +158,8 @@ fn checksum(name: &str, body: &[u8]) -> [u8; 4] {
 
 pub(crate) fn encode(name: &str, value: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(value).expect("only text keys");
-    with_header(name, &compress(&json))
-}
-
-pub(crate) fn compress(json: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(json, ZSTD_LEVEL).expect("compresses to memory")
-}
-
-pub(crate) fn with_header(name: &str, body: &[u8]) -> Bytes {
-    let parts = [MAGIC, &[VERSION], &checksum(name, body), body];
+    let body = zstd::bulk::compress(&json, ZSTD_LEVEL).expect("compresses to memory");
+    let parts = [MAGIC, &[VERSION], &checksum(name, &body), &body];
     parts.concat().into()
 }
 

@@ -23,7 +23,7 @@ use crate::collector::Collector;
 use crate::findings::Findings;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::owners::{self, Owner};
-use crate::point_encoder::PointEncoder;
+use crate::secrets::unsaved_secrets;
 use crate::{
     BackupError, Claim, Installation, RecoveryKey, Resources, Secrets, inline_credentials,
 };
@@ -89,7 +89,24 @@ struct Progress {
     catalog: Option<Arc<Snapshot>>,
     /// The name and the content of the newest catalog object of this process.
     uploaded: Option<(String, Arc<Snapshot>, Resources)>,
-    encoder: PointEncoder,
+    /// Whether `point` has secrets.
+    has_secrets: bool,
+    /// The time of the last point with secrets before this process. `None` once it has left the restore window.
+    secrets_until: Option<Timestamp>,
+}
+
+impl Progress {
+    fn unsaved_secrets(&self) -> Option<String> {
+        let (point, catalog) = (self.point.as_ref()?, self.catalog.as_ref()?);
+        let encrypted = encrypted_streams(point, catalog).next().map(|it| &it.name);
+        unsaved_secrets(self.secrets_until.is_some(), encrypted).filter(|_| !self.has_secrets)
+    }
+}
+
+/// The time of the last point with secrets, up to `point`, whose catalog is `object`.
+fn secrets_until(point: &Point, object: &CatalogObject) -> Option<Timestamp> {
+    let own = object.secrets.is_some().then_some(point.name.time);
+    own.or(object.secrets_until)
 }
 
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
@@ -380,13 +397,7 @@ impl Backup {
             progress.attempted.pop_front();
         }
         progress.attempted.push_back(point.name);
-        let (mut encoder, shared) = (std::mem::take(&mut progress.encoder), Arc::clone(&point));
-        let bytes;
-        (bytes, progress.encoder) = self
-            .bucket
-            .compute(move || (encoder.encode(&shared), encoder))
-            .await;
-        self.bucket.put(&name, bytes).await?;
+        objects::write(&self.bucket, &name, Arc::clone(&point)).await?;
         progress.attempted.clear();
         *lock(&self.newest) = Some((Arc::clone(&point), Arc::clone(&catalog)));
         (progress.point, progress.catalog) = (Some(point), Some(catalog));

@@ -1,5 +1,6 @@
 //! Finds the objects that have the entries of a restore point, from the listings of chunks and the footers of tails.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
@@ -7,7 +8,7 @@ use anabranch_bucket::{Block, Bucket, CHUNKS_PAGE, Listed, ListedChunk};
 use anabranch_domain::ShardUid;
 use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::tiering::ChunkName;
+use anabranch_domain::tiering::{Archive, ChunkName, ShardEnd};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
 
@@ -21,6 +22,8 @@ use crate::{BackupError, CONCURRENT_REQUESTS};
 const READS_PER_LISTING: u64 = 12;
 /// Tails are listed backwards, as far as a point needs them: first so many rounds, and then twice as many each time.
 const FIRST_ROUNDS: u64 = 512;
+/// Each may need a listing of its own. So many take a few seconds.
+const ARCHIVES_MAX: usize = 1_000;
 
 /// Entries of a point that no object has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +73,20 @@ impl Survey {
     /// For a restore. A gap in the middle of more than a thousand chunks of a shard is found only by a read or a verification.
     pub async fn of(bucket: &Bucket, point: &Point) -> Result<Self, BackupError> {
         Self::with_depth(bucket, point, Depth::Ends).await
+    }
+
+    /// Like [`Self::of`], with only the newest archived shards of `catalog`. They need no tails, so a listing could only find a loss.
+    /// The checks of the backup find that later.
+    pub async fn without_old_archives(
+        bucket: &Bucket,
+        point: &Point,
+        catalog: &Snapshot,
+    ) -> Result<Self, BackupError> {
+        let shards = catalog.streams.values().flat_map(|it| it.shards.values());
+        let archives = shards.filter_map(|it| Some((it.uid, it.archive?)));
+        let mut point = point.clone();
+        remove_old_archives(&mut point.shards, archives);
+        Self::of(bucket, &point).await
     }
 
     pub(crate) async fn with_depth(
@@ -229,6 +246,21 @@ impl Survey {
     }
 }
 
+/// A span that ends after its archive may need a tail, and stays.
+fn remove_old_archives(
+    spans: &mut BTreeMap<ShardUid, ShardEnd>,
+    archives: impl Iterator<Item = (ShardUid, Archive)>,
+) {
+    let is_in_chunks = |(shard, archive): &(ShardUid, Archive)| {
+        (spans.get(shard)).is_some_and(|it| it.end_index <= archive.end_index)
+    };
+    let mut archives: Vec<_> = archives.filter(is_in_chunks).collect();
+    archives.sort_by_key(|(_, it)| Reverse(it.last_arrival));
+    for (shard, _) in archives.iter().skip(ARCHIVES_MAX) {
+        spans.remove(shard);
+    }
+}
+
 /// The state of a survey while it reads the footers of tails.
 struct Search<'a> {
     chains: BTreeMap<ShardUid, Chain<'a>>,
@@ -271,4 +303,28 @@ pub(crate) async fn list_chunks(
         chunks.extend(page.into_iter().filter(|it| it.first_index < indexes.end));
     }
     Ok(chunks)
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn a_restore_lists_the_newest_archives_and_every_shard_that_may_need_a_tail() {
+        let uid = |number: u64| ShardUid::from_bits(number.into());
+        let archive = |number| Archive {
+            end_index: 9,
+            next_ordinal: 5,
+            last_arrival: Timestamp::from_secs(number),
+            ..Archive::default()
+        };
+        let all = (0..20_000).map(|it| (uid(it), archive(it).to_end()));
+        let mut spans: BTreeMap<_, _> = all.collect();
+        spans.get_mut(&uid(1)).expect("a span").end_index += 1;
+        remove_old_archives(&mut spans, (1..20_000).map(|it| (uid(it), archive(it))));
+        let listed = [0, 1].into_iter().chain(19_000..20_000);
+        assert!(spans.into_keys().eq(listed.map(uid)));
+    }
 }

@@ -23,12 +23,13 @@ const BATCH_SHARDS: usize = 256;
 impl KubernetesCatalog {
     /// Gives the `DataStream` with the name of `stream` its shards and consumers. Without such an object, it creates one as
     /// a gateway does. The stream is then in the phase `Creating`, until its logs exist.
+    ///
+    /// Call it before any controller runs. It takes no write lock, so that several streams can be imported at once.
     pub async fn import_stream(
         &self,
         stream: &Stream,
         defaults: &NewStreamDefaults,
     ) -> Result<(), CatalogError> {
-        let _guard = self.shared.write_lock.lock().await;
         let stream = with_creation_epochs(stream);
         let snapshot = self.snapshot();
         let empty = Snapshot::new((*snapshot.account).clone(), (*snapshot.limits).clone());

@@ -17,7 +17,9 @@ use anabranch_domain::tiering::Archive;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::KeyFile;
 use anyhow::{Context as _, ensure};
+use futures_util::future::try_join_all;
 use kube::ResourceExt as _;
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -26,6 +28,8 @@ use super::reconcile::BackupController;
 use super::{manifests, secrets};
 
 const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Streams are imported side by side up to so many shards, because each needs several writes in a row. A larger one is imported alone.
+const CONCURRENT_SHARDS: u16 = 48;
 
 fn time_text(time: Timestamp) -> String {
     Time::from_millis(time.as_millis())
@@ -82,7 +86,7 @@ impl BackupController {
         }
         info!(point = %found.point.name, "restoring");
         restore::hold(bucket, &found.point, SystemClock.now()).await?;
-        let survey = Survey::of(bucket, &found.point).await?;
+        let survey = Survey::without_old_archives(bucket, &found.point, &found.snapshot).await?;
         let advice = "the point is incomplete, and restoreTo chooses an earlier one";
         survey.check(&found.snapshot).context(advice)?;
         let damage = restore::tails_to_chunks(bucket, &found.point, &survey, &|_| {}).await?;
@@ -198,11 +202,7 @@ impl BackupController {
             pool: args.restore_pool.clone(),
             replication_factor: args.restore_factor,
         };
-        for stream in plan.catalog.streams.values() {
-            self.check_applied(stream)?;
-            let stream = with_archives(stream, &plan);
-            self.catalog.import_stream(&stream, &defaults).await?;
-        }
+        self.import_streams(&plan, &defaults).await?;
         let running = RunningRestore {
             has_objects: true,
             ..running
@@ -221,6 +221,26 @@ impl BackupController {
             "restored the objects, creating the logs"
         );
         Ok(Some(plan))
+    }
+
+    async fn import_streams(
+        &self,
+        plan: &RestorePlan,
+        defaults: &NewStreamDefaults,
+    ) -> anyhow::Result<()> {
+        let room = &Semaphore::new(CONCURRENT_SHARDS.into());
+        let mut imports = Vec::new();
+        for stream in plan.catalog.streams.values() {
+            imports.push(async move {
+                let shards = u16::try_from(stream.shards.len()).unwrap_or(u16::MAX);
+                let shards = shards.clamp(1, CONCURRENT_SHARDS);
+                let _permit = room.acquire_many(shards.into()).await?;
+                self.check_applied(stream)?;
+                let stream = with_archives(stream, plan);
+                anyhow::Ok(self.catalog.import_stream(&stream, defaults).await?)
+            });
+        }
+        try_join_all(imports).await.map(drop)
     }
 
     /// Drops the shards that need no log. The operator keeps the plan until it stops.

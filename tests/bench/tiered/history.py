@@ -11,6 +11,7 @@ from typing import Any
 
 from bench.replicated.usage import Usage
 from bench.tiered.testbed import LATENCY, STREAM, Row, create, metric, scaled, scratch
+from e2e.installation import Installation
 from e2e.test_backup import BUCKET, NEW_KEY, RESTORE, Site, certificate
 from harness import kinesis as k
 from harness.bucket_proxy import BucketProxy
@@ -106,19 +107,28 @@ def processes() -> dict[str, int]:
     return found
 
 
+def have_statuses(cluster: Installation) -> bool:
+    """The operator writes those of closed shards after the restore, and is not at rest until then."""
+    return all("closedAt" in it.get("status", {}) for it in cluster.get("shards")["items"] if "archive" in it["spec"])
+
+
 def in_a_cluster(site: Site) -> Iterator[Row]:
     site.cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
     site.prepare(NAMESPACE)
     began = time.monotonic()
     cluster = site.install(NAMESPACE, site.values(**RESTORE), "--set=operator.resources.limits.memory=2Gi")
     cluster.kubectl("wait", "--for=create", "--timeout=600s", f"datastream/{STREAM}")
+    cluster.kubectl("wait", "--for=jsonpath={.status.streamUid}", "--timeout=3600s", f"datastream/{STREAM}")
+    written = time.monotonic() - began
     cluster.kubectl("wait", "--for=jsonpath={.status.phase}=Active", "--timeout=3600s", f"datastream/{STREAM}")
     kinesis = cluster.kinesis()
     k.wait_active(kinesis, STREAM, 600)
     kinesis.put_record(StreamName=STREAM, PartitionKey="k", Data=b"x")
     yield "Cluster: from `helm install` to the first put after the restore", f"{time.monotonic() - began:.0f} s", "60 s"
+    yield "Cluster: of that, until all `Shard` objects exist", f"{written:.0f} s", ""
     cluster.kubectl("wait", "--for=condition=BackupCurrent", "--timeout=600s", f"datastream/{STREAM}")
     assert [it["Data"] for it in k.read_all(kinesis, STREAM, "shardId-000000000000")] == [b"x"]
+    k.eventually(lambda: time.sleep(REST_SECONDS) or have_statuses(cluster), seconds=3_600, what="the statuses of closed shards")
     yield from at_rest("Cluster", processes())
     yield list_shards("Cluster", kinesis)
 

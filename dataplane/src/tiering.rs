@@ -1,5 +1,7 @@
 //! Connects the shards of a process to its bucket, and runs the rounds of tiered storage.
 
+use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +12,8 @@ use anabranch_domain::tiering::CHUNK_BYTES;
 use anabranch_domain::{InitialState, ShardUid};
 use anabranch_shard::{ShardManifest, ShardRegistry, TierSettings, TierTarget};
 use prometheus::Registry;
-use tokio::time::sleep;
-use tracing::info;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
 
 use crate::standalone::StorageOptions;
 
@@ -38,6 +40,20 @@ pub(crate) async fn connect(
         shards.check_bucket_of_archives(manifest).await?;
     }
     Ok(shards.check_bucket(stored).await?)
+}
+
+/// For the first start with a bucket, when nothing else shows that its volume is absent. A trial on one disk is no error.
+pub(crate) async fn warn_of_local_bucket(bucket: &Bucket, data_dir: &Path) {
+    for path in [data_dir, Path::new("/")] {
+        if timeout(STAT_TIMEOUT, bucket.backend().is_on_file_system_of(path)).await == Ok(true) {
+            warn!(
+                bucket = bucket.url(),
+                shared_with = %path.display(),
+                "the bucket has no file system of its own: if its volume is not mounted, stop the server, and move the objects to that volume"
+            );
+            return;
+        }
+    }
 }
 
 /// Moves the records of the shards that `is_local` selects to the bucket, until it is dropped. Returns at once without a bucket.

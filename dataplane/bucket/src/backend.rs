@@ -1,6 +1,7 @@
 //! What a [`Bucket`](crate::Bucket) needs from a store.
 
 use std::ops::Range;
+use std::path::Path;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -34,8 +35,14 @@ pub trait Backend: Send + Sync + 'static {
     /// Succeeds if the object does not exist.
     async fn delete(&self, name: &str) -> Result<(), BucketError>;
 
-    /// Tells that objects were put before this process.
-    fn expect_objects(&self) {}
+    /// Tells that the prefix has this claim. A directory without it then counts as unreachable, because it may be on another volume.
+    /// Only the first call counts.
+    fn expect_claim(&self, _claim: &str) {}
+
+    /// Whether it is known that the objects share a file system with `path`.
+    async fn is_on_file_system_of(&self, _path: &Path) -> bool {
+        false
+    }
 
     /// Whether all work must stay on the caller's thread, so that a run can be repeated.
     fn is_simulated(&self) -> bool {

@@ -194,6 +194,56 @@ async fn a_directory_that_is_absent_is_neither_created_nor_empty() {
     assert!(matches!(listed, Err(BucketError::NoSuchBucket(_))));
 }
 
+#[tokio::test]
+async fn only_a_directory_with_the_claim_or_its_points_serves() {
+    for (folders, serves) in [
+        (&["owners/own"][..], true),
+        (&["points/own/1", "owners/later"], true),
+        (&["owners"], true),
+        (&[], false),
+        (&["."], false),
+        (&["lost+found", "shards/1"], false),
+        (&["points/own"], false),
+        (&["owners/other", "points/other/1"], false),
+    ] {
+        let scratch = tempfile::tempdir().expect("created");
+        let root = scratch.path().join("bucket");
+        for folder in folders {
+            let path: std::path::PathBuf = root.join(folder).components().collect();
+            std::fs::create_dir_all(path).expect("created");
+        }
+        let bucket = directory(&root);
+        bucket.backend().expect_claim("own");
+        for result in [
+            bucket.put("a/b", Bytes::new()).await,
+            bucket.get("a/b").await.map(drop),
+            bucket.list_all("a/").await.map(drop),
+            bucket.delete("a/b").await,
+        ] {
+            let is_named = |it: &BucketError| it.to_string().contains("mounted over them");
+            assert_eq!(
+                result.as_ref().err().map(is_named),
+                (!serves).then_some(true),
+                "{folders:?}"
+            );
+        }
+        assert_eq!(root.join("a").exists(), serves);
+    }
+}
+
+#[tokio::test]
+async fn a_writer_without_a_claim_notices_another_volume() {
+    let scratch = tempfile::tempdir().expect("created");
+    let root = scratch.path().join("bucket");
+    std::fs::create_dir(&root).expect("created");
+    let bucket = directory(&root);
+    bucket.put("a/b", Bytes::new()).await.expect("put");
+    std::fs::rename(&root, scratch.path().join("hidden")).expect("renamed");
+    std::fs::create_dir_all(root.join("lost+found")).expect("created");
+    let put = bucket.put("a/c", Bytes::new()).await;
+    assert!(matches!(put, Err(BucketError::Unreachable(_))), "{put:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_request_without_a_response_ends() {
     let backend = MemoryBackend::new();

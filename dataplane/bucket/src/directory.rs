@@ -3,9 +3,10 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
@@ -18,42 +19,87 @@ const INCOMPLETE: &str = ".incomplete";
 /// An older incomplete object was left by a crash.
 const INCOMPLETE_AGE_MAX: Duration = Duration::from_hours(1);
 
-/// The root is never created: its absence may mean that a volume is not mounted.
-pub(crate) struct Directory {
-    root: Arc<Path>,
-    /// Then a root without folders is the mount point of an absent volume. Deletions leave the top folders.
-    had_objects: AtomicBool,
+pub(crate) struct Directory(Arc<Root>);
+
+/// It is never created: its absence may mean that a volume is not mounted.
+struct Root {
+    path: PathBuf,
+    /// Identifies the directory, and its copies.
+    claim: OnceLock<String>,
+    has_written: AtomicBool,
+}
+
+impl Root {
+    /// Fails if the path no longer leads to the directory that has the objects. Usually takes one `stat`.
+    fn check(&self) -> Result<(), Failure> {
+        let has = |name: &str| self.path.join(name).try_exists();
+        let is_empty = |name: &str| {
+            let files = unless_absent(fs::read_dir(self.path.join(name)))?;
+            io::Result::Ok(files.map(|mut it| it.next().is_none()))
+        };
+        let is_same = match self.claim.get() {
+            // Points name the claim too. An empty `owners` says that the objects are lost.
+            Some(claim) => {
+                has(&format!("owners/{claim}"))?
+                    || is_empty(&format!("points/{claim}"))? == Some(false)
+                    || is_empty("owners")? == Some(true)
+            }
+            None if self.has_written.load(Ordering::Relaxed) => has(INCOMPLETE)? || has("owners")?,
+            None => fs::metadata(&self.path).map(|_| true)?,
+        };
+        is_same.then_some(()).ok_or(Failure::OtherDirectory)
+    }
+
+    fn error(&self, failure: Failure, name: String) -> BucketError {
+        let text = format!("{}: {failure}", self.path.display());
+        match failure {
+            Failure::OtherDirectory => BucketError::Unreachable(text),
+            Failure::Io(error) => match error.kind() {
+                ErrorKind::PermissionDenied => BucketError::Denied(text),
+                // A volume may have come or gone during the request.
+                _ if matches!(self.check(), Err(Failure::OtherDirectory)) => {
+                    self.error(Failure::OtherDirectory, name)
+                }
+                _ if !self.path.is_dir() => BucketError::NoSuchBucket(text),
+                ErrorKind::NotFound => BucketError::Missing { name },
+                _ => BucketError::Unreachable(text),
+            },
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(
+        "the directory lacks the objects that were written to it: mount its volume. If a volume was mounted over them, unmount it \
+         and copy them to it. Only if they are lost, create the empty folder `owners` in the directory"
+    )]
+    OtherDirectory,
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
 impl Directory {
-    pub(crate) fn new(root: PathBuf) -> Self {
-        Self {
-            root: root.into(),
-            had_objects: AtomicBool::new(false),
-        }
+    pub(crate) fn new(path: PathBuf) -> Self {
+        Self(Arc::new(Root {
+            path,
+            claim: OnceLock::new(),
+            has_written: AtomicBool::new(false),
+        }))
     }
 
     async fn run<T: Send + 'static>(
         &self,
         name: &str,
-        work: impl FnOnce(&Path, &str) -> io::Result<T> + Send + 'static,
+        work: impl FnOnce(&Root, &str) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, BucketError> {
-        let (root, name) = (Arc::clone(&self.root), name.to_owned());
+        let (root, name) = (Arc::clone(&self.0), name.to_owned());
         if name.starts_with('/') || name.split('/').any(|part| part.starts_with('.')) {
             return Err(BucketError::Missing { name });
         }
-        let had_objects = self.had_objects.load(Ordering::Relaxed);
         let done = tokio::task::spawn_blocking(move || {
-            let result = check_root(&root, had_objects).and_then(|()| work(&root, &name));
-            result.map_err(|error| {
-                let text = format!("{}: {error}", root.display());
-                match error.kind() {
-                    ErrorKind::PermissionDenied => BucketError::Denied(text),
-                    _ if !root.is_dir() => BucketError::NoSuchBucket(text),
-                    ErrorKind::NotFound => BucketError::Missing { name },
-                    _ => BucketError::Unreachable(text),
-                }
-            })
+            let result = root.check().and_then(|()| work(&root, &name));
+            result.map_err(|failure| root.error(failure, name))
         });
         let done = done.await;
         done.map_err(|error| BucketError::Unreachable(error.to_string()))?
@@ -64,8 +110,7 @@ impl Directory {
 impl Backend for Directory {
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         let written = self.run(name, move |root, name| put(root, name, &bytes));
-        let written = written.await.inspect(|()| self.expect_objects());
-        written.map_err(|error| match error {
+        written.await.map_err(|error| match error {
             BucketError::Missing { name } => {
                 BucketError::Unreachable(format!("the folder of {name} was deleted meanwhile"))
             }
@@ -75,7 +120,7 @@ impl Backend for Directory {
 
     async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError> {
         self.run(name, |root, name| {
-            let mut file = File::open(root.join(name))?;
+            let mut file = File::open(root.path.join(name))?;
             let Range { start, end } = range.unwrap_or(0..u64::MAX);
             let len = end.min(file.metadata()?.len()).saturating_sub(start);
             let mut bytes = vec![0; usize::try_from(len).map_err(io::Error::other)?];
@@ -95,7 +140,9 @@ impl Backend for Directory {
         let after = after.unwrap_or_default().to_owned();
         self.run(folder, move |root, folder| {
             let mut found = Vec::new();
-            list(root, folder, &after, max, &mut found)?;
+            list(&root.path, folder, &after, max, &mut found)?;
+            // The listing of another volume would show losses.
+            root.check()?;
             Ok(found)
         })
         .await
@@ -103,9 +150,9 @@ impl Backend for Directory {
 
     async fn delete(&self, name: &str) -> Result<(), BucketError> {
         self.run(name, |root, name| {
-            unless_absent(fs::remove_file(root.join(name)))?;
+            unless_absent(fs::remove_file(root.path.join(name)))?;
             // Only empty folders can be removed. The top ones stay, because puts use them all the time.
-            let _ = folders(root, name)
+            let _ = folders(&root.path, name)
                 .skip(1)
                 .collect::<Vec<_>>()
                 .iter()
@@ -116,23 +163,17 @@ impl Backend for Directory {
         .await
     }
 
-    fn expect_objects(&self) {
-        self.had_objects.store(true, Ordering::Relaxed);
+    fn expect_claim(&self, claim: &str) {
+        self.0.claim.get_or_init(|| claim.to_owned());
     }
-}
 
-fn check_root(root: &Path, had_objects: bool) -> io::Result<()> {
-    if !had_objects {
-        return fs::metadata(root).map(drop);
+    async fn is_on_file_system_of(&self, path: &Path) -> bool {
+        let path = path.to_owned();
+        let compared = self.run("", move |root, _| {
+            Ok(fs::metadata(&root.path)?.dev() == fs::metadata(path)?.dev())
+        });
+        compared.await.unwrap_or(false)
     }
-    for file in fs::read_dir(root)? {
-        if file?.path().is_dir() {
-            return Ok(());
-        }
-    }
-    Err(io::Error::other(
-        "the directory had objects, and is empty: mount its volume. If they are lost, create the folder `owners` in it",
-    ))
 }
 
 /// The folders of an object, from the top.
@@ -166,9 +207,11 @@ fn remove_abandoned(incomplete: &Path, now: SystemTime) -> io::Result<()> {
     Ok(())
 }
 
-fn put(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+fn put(checked: &Root, name: &str, bytes: &[u8]) -> Result<(), Failure> {
+    let root = &checked.path;
     let incomplete = root.join(INCOMPLETE);
     create_folder(&incomplete)?;
+    checked.has_written.store(true, Ordering::Relaxed);
     let temporary = incomplete.join(format!("{:032x}", fastrand::u128(..)));
     let mut file = File::create_new(&temporary)?;
     let mut write = || {
@@ -176,13 +219,15 @@ fn put(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
         remove_abandoned(&incomplete, file.metadata()?.modified()?)?;
         file.write_all(bytes)?;
         file.sync_all()?;
+        // The write takes long, and must leave no folder on another volume.
+        checked.check()?;
         folders(root, name).try_for_each(|it| create_folder(&it))?;
-        fs::rename(&temporary, root.join(name))
+        Ok::<_, Failure>(fs::rename(&temporary, root.join(name))?)
     };
     write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     // All of them: another writer may have created a folder and not synced it yet.
-    let mut changed = folders(root, name).chain([root.to_owned()]);
-    changed.try_for_each(|it| File::open(it)?.sync_all())
+    let mut changed = folders(root, name).chain([root.clone()]);
+    Ok(changed.try_for_each(|it| File::open(it)?.sync_all())?)
 }
 
 fn list(

@@ -114,7 +114,9 @@ impl ServerBackup {
         let stored = stored.at(tier.bucket().url(), random);
         stored.write(&**shards.store()).await?;
         if stored.has_used_bucket() {
-            tier.bucket().backend().expect_objects();
+            (tier.bucket().backend()).expect_claim(&stored.claim.to_string());
+        } else {
+            crate::tiering::warn_of_local_bucket(tier.bucket(), directory).await;
         }
         let key_file = options.encryption_keys.clone();
         let server = Arc::new(Server {
@@ -285,6 +287,9 @@ impl Installation for Server {
 
     fn set_owner(&self, is_owner: bool) {
         if let Some(tier) = self.shards.tier() {
+            if is_owner {
+                (tier.bucket().backend()).expect_claim(&self.at_start.claim.to_string());
+            }
             tier.pause((!is_owner).then(|| UNVERIFIED.to_owned()));
         }
     }

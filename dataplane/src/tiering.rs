@@ -10,7 +10,7 @@ use anabranch_catalog::Catalog;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::CHUNK_BYTES;
 use anabranch_domain::{InitialState, ShardUid};
-use anabranch_shard::{ShardManifest, ShardRegistry, TierSettings, TierTarget};
+use anabranch_shard::{ServedFrom, ShardManifest, ShardRegistry, TierSettings, TierTarget};
 use prometheus::Registry;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -19,6 +19,10 @@ use crate::standalone::StorageOptions;
 
 /// The pause after a round that has left no work.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The longest pause between two reviews of the findings about the bucket.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
+/// A file system that hangs must not keep the server from starting.
+const STAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Gives `shards` their bucket. Fails if it lacks records of `stored`, or of the archived shards in a pod's `manifest`.
 pub(crate) async fn connect(
@@ -65,20 +69,46 @@ pub(crate) async fn tier_periodically(
     let Some(tier) = shards.tier() else {
         return;
     };
-    loop {
-        // First, so that the local retention of streams is set before anything is trimmed.
-        sleep(INTERVAL).await;
+    let rounds = async {
         loop {
-            let targets = tier_targets(&catalog.snapshot(), &is_local);
-            if !tier
-                .round(&shards, &targets, shards.clock().now())
-                .await
-                .has_more
-            {
-                break;
+            // First, so that the local retention of streams is set before anything is trimmed.
+            sleep(INTERVAL).await;
+            loop {
+                let targets = tier_targets(&catalog.snapshot(), &is_local);
+                let round = tier.round(&shards, &targets, shards.clock().now());
+                if !round.await.has_more {
+                    break;
+                }
             }
         }
-    }
+    };
+    let reviews = async {
+        // The catalog of a pod is empty until it is synced.
+        let mut is_synced = false;
+        loop {
+            let _ = timeout(REVIEW_INTERVAL, tier.findings_changed()).await;
+            let snapshot = catalog.snapshot();
+            is_synced |= !snapshot.streams.is_empty();
+            let served = (is_synced && catalog.is_current()).then(|| served(&snapshot, &is_local));
+            tier.review_findings(&shards, served.as_ref()).await;
+            // Readers of two damaged objects change the finding all the time.
+            sleep(INTERVAL).await;
+        }
+    };
+    tokio::join!(rounds, reviews);
+}
+
+/// Any pod serves an archived shard.
+fn served(
+    snapshot: &Snapshot,
+    is_local: impl Fn(ShardUid) -> bool,
+) -> HashMap<ShardUid, ServedFrom> {
+    let shards = snapshot.streams.values().flat_map(|it| it.shards.values());
+    let served = shards.filter_map(|shard| match shard.archive {
+        Some(archive) => Some((shard.uid, ServedFrom::Archive(archive))),
+        None => is_local(shard.uid).then_some((shard.uid, ServedFrom::Log)),
+    });
+    served.collect()
 }
 
 /// The shards that `is_local` selects.

@@ -111,5 +111,5 @@ pub use state_host::StateHost;
 pub use store_metrics::StoreMetrics;
 pub use tail::Tail;
 pub use throttles::Throttles;
-pub use tier::{BucketMismatch, Round, Tier, TierSettings, TierTarget};
+pub use tier::{BucketMismatch, Round, ServedFrom, Tier, TierSettings, TierTarget};
 pub use trim::Trimmed;

@@ -21,6 +21,8 @@ const RESTORED_FROM: &str = "of the restore";
 /// Each listing costs money. Readers find the start of a range themselves, and restore points take the leader's.
 const EXPIRY_INTERVAL: Duration = Duration::from_hours(6);
 const AUDIT_INTERVAL: Duration = Duration::from_hours(24);
+/// The time of an audit that is due at once, also on a follower.
+pub(super) const OWED: Timestamp = Timestamp::EPOCH;
 
 /// Why a process must not start with its bucket, or without one.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +48,6 @@ pub enum BucketMismatch {
 pub(super) struct Audit {
     /// The trim horizon at the last scan for expired chunks.
     expired_before: Timestamp,
-    due_at: Option<Timestamp>,
     /// Where the running audit continues.
     next_index: Option<u64>,
 }
@@ -77,7 +78,27 @@ impl Tier {
             return Ok(());
         };
         let next = next_audit(journal.shard(), now);
-        if is_leader && *audit.due_at.get_or_insert(next) <= now {
+        let entries =
+            (journal.visible()).map_or(0, |it| it.start.saturating_sub(range.start_index));
+        // The last leader may have known of a gap. The checks of the backup find one among fewer chunks.
+        let first = if entries > CHUNKS_PAGE as u64 {
+            now
+        } else {
+            next
+        };
+        let due_at = {
+            let mut state = self.lock();
+            let known = state.audits.get(&journal.shard()).copied();
+            if is_leader {
+                // A clock that was ahead must not postpone it.
+                let due_at = known.unwrap_or(first).min(next);
+                state.schedule_audit(journal.shard(), due_at);
+                Some(due_at)
+            } else {
+                known.filter(|it| *it == OWED)
+            }
+        };
+        if audit.is_running() || due_at.is_some_and(|it| it <= now) {
             audit.next_index = match self
                 .check_listing(journal, audit.next_index.unwrap_or(0))
                 .await?
@@ -90,7 +111,7 @@ impl Tier {
                 }
             };
             if audit.next_index.is_none() {
-                audit.due_at = Some(next);
+                self.lock().schedule_audit(journal.shard(), next);
             }
         } else if is_leader && audit.expired_before.plus(EXPIRY_INTERVAL) <= range.expired_before {
             self.pass_expired(journal).await?;
@@ -115,7 +136,7 @@ impl Tier {
     }
 
     /// Checks one listing of the cold range, from `index` or from its start.
-    async fn check_listing(
+    pub(super) async fn check_listing(
         &self,
         journal: &Arc<Journal>,
         index: u64,
@@ -178,7 +199,7 @@ impl Tier {
     }
 }
 
-enum Listing {
+pub(super) enum Listing {
     Complete,
     ContinuesAt(u64),
     Lacks(u64),

@@ -122,21 +122,6 @@ impl ShardHandle {
 }
 
 impl ShardRegistry {
-    /// Why a read or the audit has not found unexpired records in the bucket.
-    pub fn unreadable_in_bucket(&self) -> Option<String> {
-        let all = self.tier()?.lock().unreadable.clone();
-        let is_needed = |shard, index| {
-            self.get(shard).is_none_or(|it| {
-                let range = it.journal().cold_range();
-                range.is_some_and(|it| it.start_index <= index)
-            })
-        };
-        let needed = all
-            .into_iter()
-            .filter(|(shard, it)| is_needed(*shard, it.0));
-        needed.map(|(_, (_, error))| error.to_string()).min()
-    }
-
     /// Stores a closed shard without a log, which the bucket serves up to `end`. Call it before the first use of the shard.
     /// Idempotent.
     pub async fn adopt_archived(

@@ -14,6 +14,7 @@ mod audit;
 mod backup;
 mod cold;
 mod downloads;
+mod findings;
 mod local;
 mod lost;
 mod metrics;
@@ -31,20 +32,23 @@ mod rollback_test;
 #[cfg(test)]
 mod tier_test;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anabranch_bucket::{Bucket, BucketError};
-use anabranch_domain::ShardUid;
+use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_shard_api::{ReadError, ServerProblem};
 use anabranch_store::LogError;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 pub use self::audit::BucketMismatch;
 use self::downloads::Downloads;
+use self::findings::Finding;
+pub use self::findings::ServedFrom;
 use self::lost::Evidence;
 use self::metrics::TierMetrics;
 pub(crate) use self::reads::{SlowRead, locate, read, unread};
@@ -73,6 +77,7 @@ pub struct Tier {
     state: Mutex<State>,
     /// Until a shard has lost entries, puts need no lock.
     had_loss: AtomicBool,
+    findings_changed: Notify,
 }
 
 #[derive(Default)]
@@ -84,8 +89,13 @@ struct State {
     losses: HashMap<ShardUid, Evidence>,
     /// The shards that a round has rewound, with the leader's term. The newest restore point shows that only later.
     rewound: HashMap<ShardUid, Option<u64>>,
-    /// For each shard, an entry that the bucket could not serve.
-    unreadable: HashMap<ShardUid, (u64, BucketError)>,
+    unreadable: HashMap<ShardUid, Finding>,
+    /// When the next audit of a shard is due.
+    audits: HashMap<ShardUid, Timestamp>,
+    /// The shards whose finding or audit time the store lacks.
+    unsaved: HashSet<ShardUid>,
+    /// With the last of its shards.
+    last_recheck: Option<(Instant, ShardUid)>,
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -119,7 +129,8 @@ impl ShardRegistry {
                 settings,
                 transfers: Semaphore::new(half.div_ceil(1_024).max(1)),
                 metrics: TierMetrics::new(),
-                state: Mutex::default(),
+                state: Mutex::new(State::recalled(&**self.store())),
+                findings_changed: Notify::new(),
                 had_loss: AtomicBool::new(false),
             });
             let archive = Arc::clone(&tier);
@@ -166,23 +177,6 @@ impl Tier {
         permits.await.expect("the semaphore is never closed")
     }
 
-    fn note_unreadable(&self, shard: ShardUid, index: u64, error: &BucketError) {
-        let earlier = self.lock().unreadable.insert(shard, (index, error.clone()));
-        if earlier.is_none_or(|(_, earlier)| earlier != *error) {
-            tracing::error!(%shard, index, %error, "records in the bucket are unreadable");
-        }
-    }
-
-    fn note_readable(&self, shard: ShardUid, indexes: std::ops::Range<u64>) {
-        let unreadable = &mut self.lock().unreadable;
-        if unreadable
-            .get(&shard)
-            .is_some_and(|it| indexes.contains(&it.0))
-        {
-            unreadable.remove(&shard);
-        }
-    }
-
     pub(crate) fn problems(&self, registry: &ShardRegistry) -> Vec<ServerProblem> {
         let state = self.lock();
         let lost = state.losses.keys().map(|shard| {
@@ -202,18 +196,12 @@ impl Tier {
                 "They stay on the volume, and puts fail when it is full.",
             )
         }));
-        let unreadable = state.unreadable.clone();
         drop(state);
-        for (shard, (index, error)) in unreadable {
-            let served = registry.archives.get(shard).or_else(|| registry.get(shard));
-            let range = served.and_then(|it| it.journal().cold_range());
-            if range.is_some_and(|it| it.start_index <= index) {
-                let advice =
-                    "Put the object back, from a copy of the bucket or from its object versioning.";
-                let problem =
-                    ServerProblem::error(format!("Records cannot be read: {error}."), advice);
-                problems.push(problem.in_shard(shard));
-            }
+        for (shard, (_, error)) in self.findings(registry) {
+            let advice =
+                "Put the object back, from a copy of the bucket or from its object versioning.";
+            let problem = ServerProblem::error(format!("Records cannot be read: {error}."), advice);
+            problems.push(problem.in_shard(shard));
         }
         problems
     }

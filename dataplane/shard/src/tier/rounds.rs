@@ -128,8 +128,6 @@ impl Tier {
         let known: HashSet<_> = targets.iter().map(|it| it.shard).collect();
         let mut state = self.lock();
         state.progress.retain(|shard, _| known.contains(shard));
-        let is_served = |shard| known.contains(&shard) || registry.archives.get(shard).is_some();
-        state.unreadable.retain(|shard, _| is_served(*shard));
         state.losses.retain(|shard, _| known.contains(shard));
         state.rewound.retain(|shard, _| known.contains(shard));
         let backlog = |it: &Progress| match it.stalled {

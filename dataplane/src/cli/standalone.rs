@@ -136,7 +136,7 @@ pub(super) struct StorageArgs {
     )]
     pub(super) data_dir: PathBuf,
 
-    /// The data directory was moved, or is part of an image: continue its shards. On an outdated copy, consumers can then skip records
+    /// The data directory was moved, or is part of an image: continue its shards. Otherwise streams that are on demand or were resharded get new ones. On an outdated copy, consumers can then skip records
     #[arg(
         long, value_name = "true|false", env = "ANABRANCH_KEEP_SHARDS", default_value = "false",
         default_missing_value = "true", num_args = 0..=1, require_equals = true, hide_possible_values = true,

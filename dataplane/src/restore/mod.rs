@@ -1,7 +1,8 @@
 //! Restores the data directory of a single server from a backup.
 //!
 //! From a directory, `anabranch restore` copies the backup and leaves a marker. The next start replaces all open shards, and then
-//! removes the marker. From a bucket, the command itself creates the new shards. A start on a plain copy replaces them too.
+//! removes the marker. From a bucket, the command itself creates the new shards. A start on a plain copy replaces only those of streams
+//! that are on demand or were resharded.
 //!
 //! Invariant: a restored directory never stores a record in a shard of the backup.
 

@@ -170,6 +170,32 @@ def test_an_outdated_copy_of_the_data_directory_does_not_start(site, is_restored
     assert read(site.recover()) == [b"old", b"newer"]
 
 
+def test_an_outdated_copy_remembers_that_while_the_bucket_cannot_be_read(site):
+    kinesis = site.start()
+    put(kinesis, b"old")
+    assert site.server.stop() == 0
+    copy = shutil.copytree(site.server.data_dir, site.scratch / "copy")
+    site.server.start()
+    put(kinesis, b"newer")
+    assert site.server.stop() == 0
+    with pytest.raises(RuntimeError, match="must be an old copy"):
+        site.new_server(data_dir=copy).start()
+    (site.scratch / "bucket").rename(site.scratch / "unmounted")
+    (site.scratch / "bucket").mkdir()
+    with pytest.raises(RuntimeError, match="cannot be read.*must be an old copy"):
+        site.new_server(data_dir=copy).start()
+    (site.scratch / "own").mkdir()
+    site.url = f"file://{site.scratch}/own"
+    assert read(k.client(site.new_server(data_dir=copy).start())) == [b"old"]
+
+
+def test_the_acceptance_of_a_loss_ends_with_the_next_complete_point(site):
+    put(site.start(), b"kept")
+    acceptance = site.server.data_dir / "accept-loss"
+    acceptance.touch()
+    k.eventually(lambda: not acceptance.exists(), what="the removal of the file")
+
+
 def test_a_deleted_stream_can_be_restored_within_the_window_and_then_leaves_no_object(site):
     """Pulsar 9962: deleted topics left objects."""
     kinesis = site.start()

@@ -169,6 +169,9 @@ def test_a_cluster_restores_a_single_server_and_stops_when_it_is_replaced(site: 
     moved.until("the owner is named", lambda: owner in moved.condition("orders", "BackupCurrent")["message"], 120)
     moved.kubectl("annotate", "configmap", "anabranch-backup", f"anabranch.dev/take-over={owner}")
     run(moved, FIRST_POINT, site.folder)
+    moved.kubectl("annotate", "configmap", "anabranch-backup", "anabranch.dev/accept-loss=true")
+    annotations = ("get", "configmap", "anabranch-backup", "-o", "jsonpath={.metadata.annotations}")
+    moved.until("a complete point ends the acceptance", lambda: "accept-loss" not in moved.kubectl(*annotations))
 
     site.anabranch("backup", "now", BUCKET["url"])
     # The shard pods must notice by themselves.

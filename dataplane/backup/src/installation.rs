@@ -48,6 +48,14 @@ pub trait Installation: Send + Sync {
         false
     }
 
+    /// Whether a person has given up the records that the backup has and the logs have lost.
+    async fn is_loss_accepted(&self) -> bool {
+        false
+    }
+
+    /// A complete point has followed the acceptance. It must not cover a later loss.
+    async fn end_acceptance(&self) {}
+
     /// Tells whether the installation may upload chunks.
     fn set_owner(&self, _is_owner: bool) {}
 

@@ -164,6 +164,24 @@ impl Site {
 }
 
 #[tokio::test]
+async fn a_running_installation_notices_a_successor_whose_claim_is_lost() {
+    let mut site = Site::new();
+    site.round().await;
+    let (name, claimed_at) = (String::new(), Timestamp::EPOCH);
+    let claim = owners::take_over(&site.bucket, 2, Owner { name, claimed_at }).await;
+    let point = PointName {
+        claim: claim.unwrap(),
+        round: 1,
+        time: site.clock.now(),
+    };
+    let name = crate::objects::point_name(point);
+    site.backend.insert(&name, bytes::Bytes::new());
+    site.backend.remove(&site.names("owners/")[1]);
+    let error = site.until(|it| it.is_superseded).await.last_error.unwrap();
+    assert!(error.contains("was restored elsewhere"), "{error}");
+}
+
+#[tokio::test]
 async fn a_deleted_tail_or_catalog_is_named_and_uploaded_again() {
     for folder in ["tails/", "catalogs/"] {
         let mut site = Site::new();

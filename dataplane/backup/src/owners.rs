@@ -51,6 +51,19 @@ pub async fn standing(bucket: &Bucket, claim: &Claim) -> Result<Standing, Backup
     standing_among(bucket, *claim, &list_objects(bucket).await?).await
 }
 
+/// With one more listing, which finds a successor whose object is lost.
+pub(crate) async fn standing_with_points(
+    bucket: &Bucket,
+    claim: Claim,
+) -> Result<Standing, BackupError> {
+    let later = format!("{POINTS}{:010}-z", claim.generation);
+    let listed = bucket.list(POINTS, Some(&later), 1).await?.pop();
+    match listed.and_then(|it| PointName::parse(it.name.strip_prefix(POINTS)?)) {
+        Some(point) => Ok(Standing::Superseded(point.claim)),
+        None => standing(bucket, &claim).await,
+    }
+}
+
 /// The standing at a start. Writes the claim if the prefix is free, or if only its object is lost.
 pub(crate) async fn begin(
     bucket: &Bucket,

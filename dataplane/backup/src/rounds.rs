@@ -41,6 +41,8 @@ const ATTEMPTED_MAX: usize = 256;
 const EARLIER_ROUNDS_MAX: u64 = 360;
 /// A closed shard that seems unchanged is asked once in so many rounds: a wrong clock may have let its records expire.
 const CLOSED_SHARD_PAUSE: u64 = 360;
+/// Once in so many rounds, a listing looks for the points of a successor whose claim is lost.
+const SUCCESSOR_PAUSE: u64 = 6;
 
 #[derive(Clone, Debug)]
 pub struct BackupOptions {
@@ -232,11 +234,13 @@ impl Backup {
         progress: &'a mut Option<Progress>,
     ) -> Result<&'a mut Progress, BackupError> {
         let (bucket, claim) = (&self.bucket, self.claim);
-        let standing = if progress.is_none() {
-            let (name, claimed_at) = (self.options.name.clone(), self.clock.now());
-            owners::begin(bucket, claim, Owner { name, claimed_at }).await?
-        } else {
-            owners::standing(bucket, &claim).await?
+        let standing = match progress.as_ref().map(|it| it.round % SUCCESSOR_PAUSE) {
+            None => {
+                let (name, claimed_at) = (self.options.name.clone(), self.clock.now());
+                owners::begin(bucket, claim, Owner { name, claimed_at }).await?
+            }
+            Some(0) => owners::standing_with_points(bucket, claim).await?,
+            Some(_) => owners::standing(bucket, &claim).await?,
         };
         if let Err(error) = owners::require(bucket, claim, standing) {
             self.set_owner(false);
@@ -362,6 +366,10 @@ impl Backup {
             .or_else(|| previous.map(|point| point.stopped_at()))
             .unwrap_or(own);
         let mut spans = RoundSpans::after(previous.map(|it| &**it));
+        let is_loss_accepted = self.installation.is_loss_accepted().await;
+        if is_loss_accepted {
+            spans.accept_loss();
+        }
 
         let earlier = self.installation.snapshot();
         self.upload(&earlier, true, round, &mut spans).await;
@@ -401,6 +409,9 @@ impl Backup {
         progress.attempted.clear();
         *lock(&self.newest) = Some((Arc::clone(&point), Arc::clone(&catalog)));
         (progress.point, progress.catalog) = (Some(point), Some(catalog));
+        if is_loss_accepted && reason.is_none() {
+            self.installation.end_acceptance().await;
+        }
         reason.map_or(Ok(()), |reason| Err(BackupError::Incomplete(reason)))
     }
 

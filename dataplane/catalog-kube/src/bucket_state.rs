@@ -18,6 +18,8 @@ use crate::{follow_all, with_causes};
 const BUCKET_STATE: &str = "anabranch-backup";
 /// Annotation of that `ConfigMap`: the claim whose successor the installation is to become.
 const TAKE_OVER: &str = "anabranch.dev/take-over";
+/// Annotation of that `ConfigMap`: `true` gives up the records that the backup has and the volumes have lost.
+const ACCEPT_LOSS: &str = "anabranch.dev/accept-loss";
 const FIELD: &str = "state";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +78,7 @@ pub struct StoredBucketState {
     pub state: BucketState,
     /// The value of the annotation `anabranch.dev/take-over`.
     pub take_over: Option<Claim>,
+    pub is_loss_accepted: bool,
     version: Option<String>,
 }
 
@@ -127,6 +130,14 @@ impl BucketStates {
             ..state.clone()
         };
         self.apply(before.version, &state).await
+    }
+
+    /// Removes the annotation `anabranch.dev/accept-loss`.
+    pub async fn end_acceptance(&self) -> Result<(), BucketStateError> {
+        let patch = Patch::Merge(json!({ "metadata": { "annotations": { ACCEPT_LOSS: null } } }));
+        let params = PatchParams::default();
+        self.0.patch(BUCKET_STATE, &params, &patch).await?;
+        Ok(())
     }
 
     async fn apply(
@@ -188,6 +199,7 @@ fn parse(object: &ConfigMap) -> Result<StoredBucketState, BucketStateError> {
     Ok(StoredBucketState {
         state,
         take_over: (object.annotations().get(TAKE_OVER)).and_then(|it| it.parse().ok()),
+        is_loss_accepted: (object.annotations().get(ACCEPT_LOSS)).is_some_and(|it| it == "true"),
         version: object.resource_version(),
     })
 }

@@ -46,7 +46,7 @@ pub fn request_to(request: &TailRequest) -> pb::UploadTailRequest {
         uid: it.uid.to_bytes().to_vec().into(),
         span: Some(end_to(&it.span)),
         is_internal: it.is_internal,
-        is_last_behind: it.is_last_behind,
+        is_loss_accepted: it.is_loss_accepted,
         resend_from: it.resend_from,
     });
     pb::UploadTailRequest {
@@ -63,7 +63,7 @@ pub fn request_from(request: &pb::UploadTailRequest) -> Result<TailRequest, Malf
             uid: uid_from(&it.uid)?,
             span: end_from(it.span.clone())?,
             is_internal: it.is_internal,
-            is_last_behind: it.is_last_behind,
+            is_loss_accepted: it.is_loss_accepted,
             resend_from: it.resend_from,
         })
     });

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anabranch_backup::TailWriter;
-use anabranch_domain::backup::{BackedUp, Continuity, TailReport, TailRequest};
+use anabranch_domain::backup::{BackedUp, Continuity, LOSS_NOT_ACCEPTED, TailReport, TailRequest};
 use anabranch_domain::tiering::{Rewind, ShardEnd};
 use anabranch_domain::with_causes;
 use anabranch_shard_api::ReadError;
@@ -18,8 +18,6 @@ const READ_BYTES: usize = 4 << 20;
 const SHARD_BYTES_MAX: usize = 128 << 20;
 const BROKEN: &str =
     "its log has lost entries that the backup has, so the backup stays at the earlier state";
-const WAITS: &str = "its log has lost entries that the backup has, so the backup keeps the earlier lease tables and \
-    positions of pipes until all other shards are current";
 
 /// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
 pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
@@ -82,7 +80,7 @@ async fn confirm(
             let start_index = end.start_index;
             (backed_up, rewind) = (0, Some(Rewind { round, start_index }));
         }
-        Continuity::Waits => return Err(WAITS.to_owned()),
+        Continuity::Waits => return Err(LOSS_NOT_ACCEPTED.to_owned()),
         Continuity::Broken => {
             shard.note_lost_entries();
             return Err(BROKEN.to_owned());
@@ -104,7 +102,9 @@ async fn confirm(
     let from = from.min(end.end_index);
     // After a restore, this would take a listing for each closed shard.
     let is_restored = end.is_closed && from == end.end_index && known.span.end_index == 0;
-    end.last_checksum = if from == known.span.end_index && rewind.is_none() {
+    // The point of a rewind can fail, and a log that is trimmed before the next one no longer shows that it was rewound.
+    let is_same_log = rewind.is_none() && (!end.is_closed || known.is_unchanged(&end));
+    end.last_checksum = if from == known.span.end_index && is_same_log {
         known.span.last_checksum
     } else if is_restored && shard.journal().visible().is_some_and(|it| it.is_empty()) {
         None

@@ -30,6 +30,9 @@ pub(crate) struct StoredClaim {
     /// Why the server must not start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded: Option<String>,
+    /// The bucket at `url` has had later points, so a start must reach it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_outdated: bool,
 }
 
 fn key() -> Vec<u8> {
@@ -45,6 +48,7 @@ impl StoredClaim {
             url: None,
             skipped: Vec::new(),
             superseded: None,
+            is_outdated: false,
         }
     }
 
@@ -53,7 +57,9 @@ impl StoredClaim {
     /// Rounds for each URL would not do: one bucket can have two, and its objects can move.
     pub(crate) fn at(mut self, url: &str, random: u64) -> Self {
         let earlier = self.url.replace(url.to_owned());
-        if earlier.is_some_and(|it| it != url) && self.round < SKIP_END_MAX {
+        let has_moved = earlier.is_some_and(|it| it != url);
+        self.is_outdated &= !has_moved;
+        if has_moved && self.round < SKIP_END_MAX {
             let end = self.round + SKIP_MIN + random % SKIP_MIN;
             if self.skipped.len() == SKIPPED_MAX {
                 self.skipped.remove(0);

@@ -35,6 +35,8 @@ use crate::restore::{StoredClaim, drill};
 /// How long a start waits for the bucket to name its owner.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 const SECRET_FILE_BYTES_MAX: u64 = 16 << 20;
+/// A file in the data directory. It gives up the records that the backup has and the store has lost.
+const ACCEPT_LOSS: &str = "accept-loss";
 const UNVERIFIED: &str = "this server is not known to own the prefix";
 
 /// Apply only with a bucket.
@@ -127,6 +129,7 @@ impl ServerBackup {
             pipes: Arc::clone(&components.pipes),
             has_recovery_key: recovery_key.is_some(),
             key_file: key_file.unwrap_or_else(|| directory.join(KEY_FILE)),
+            acceptance: directory.join(ACCEPT_LOSS),
             authentication: options.authentication.clone(),
         });
         let settings = BackupOptions {
@@ -143,10 +146,18 @@ impl ServerBackup {
             settings,
             clock,
         );
-        if let Ok(Err(error)) = timeout(CLAIM_TIMEOUT, backup.check_claim()).await
-            && (error.is_final() || matches!(error, BackupError::Foreign { .. }))
-        {
-            return Err(server.stop_with(error).await);
+        match timeout(CLAIM_TIMEOUT, backup.check_claim()).await {
+            Ok(Err(error)) if error.is_final() || matches!(error, BackupError::Foreign { .. }) => {
+                return Err(server.stop_with(error).await);
+            }
+            Ok(Err(_)) | Err(_) if stored.is_outdated => {
+                let url = tier.bucket().url().to_string();
+                let known = anyhow::Error::from(BackupError::Outdated { url });
+                return Err(
+                    known.context("the bucket cannot be read, and an earlier start has found")
+                );
+            }
+            _ => {}
         }
         Ok(Some(Self {
             backup,
@@ -205,6 +216,7 @@ struct Server {
     pipes: Arc<LocalPipeCatalog>,
     has_recovery_key: bool,
     key_file: PathBuf,
+    acceptance: PathBuf,
     authentication: Authentication,
 }
 
@@ -212,19 +224,22 @@ impl Server {
     fn stored(&self) -> StoredClaim {
         StoredClaim {
             round: self.last_round.load(Ordering::Relaxed),
+            is_outdated: false,
             ..self.at_start.clone()
         }
     }
 
-    /// A superseded server remembers that, because the next start may not reach the bucket.
+    /// A superseded or outdated server remembers that, because the next start may not reach the bucket.
     async fn stop_with(&self, error: BackupError) -> anyhow::Error {
-        if matches!(error, BackupError::Superseded { .. }) {
+        if error.is_final() {
+            let is_outdated = matches!(error, BackupError::Outdated { .. });
             let stored = StoredClaim {
-                superseded: Some(error.to_string()),
+                superseded: (!is_outdated).then(|| error.to_string()),
+                is_outdated,
                 ..self.stored()
             };
             if let Err(error) = stored.write(&**self.shards.store()).await {
-                warn!(%error, "failed to mark the data directory as superseded");
+                warn!(%error, "failed to store why the server must not start");
             }
         }
         error.into()
@@ -283,6 +298,16 @@ impl Installation for Server {
 
     fn are_closed_logs_final(&self) -> bool {
         true
+    }
+
+    async fn is_loss_accepted(&self) -> bool {
+        self.acceptance.is_file()
+    }
+
+    async fn end_acceptance(&self) {
+        if let Err(error) = std::fs::remove_file(&self.acceptance) {
+            warn!(%error, "failed to remove the file {ACCEPT_LOSS}, retrying");
+        }
     }
 
     fn set_owner(&self, is_owner: bool) {

@@ -18,7 +18,7 @@ pub(super) fn limits(object: &DataStream) -> WriteLimits {
     }
 }
 
-/// The reshard of a shard whose volumes were rolled back accepts its loss. Only a person may do that.
+/// The children of a shard whose volumes were rolled back take records, which a restore from the bucket would lose.
 pub(super) fn has_lost_data(object: &DataStream) -> bool {
     let status = object.status.as_ref();
     status.is_some_and(|it| holds(&it.conditions, ConditionType::DataLost))

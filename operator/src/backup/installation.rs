@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_backup::{Installation, Resources};
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
+use anabranch_catalog_kube::{BucketStates, KubernetesCatalog, with_causes};
 use anabranch_domain::backup::{TailReport, TailRequest};
 use anabranch_domain::catalog::{Snapshot, StreamStatus};
 use anabranch_domain::{PodName, StreamUid, Timestamp};
@@ -14,6 +14,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
+use tracing::{info, warn};
 
 use super::{manifests, secrets};
 
@@ -65,6 +66,10 @@ impl ClusterInstallation {
                 return;
             }
         }
+    }
+
+    fn states(&self) -> BucketStates {
+        BucketStates::new(self.client.clone(), &self.namespace)
     }
 
     /// The deletion of a namespace deletes its streams. No point may record that.
@@ -199,6 +204,17 @@ impl Installation for ClusterInstallation {
 
     fn earliest(&self, _own: Timestamp) -> Option<Timestamp> {
         self.observed().earliest
+    }
+
+    async fn is_loss_accepted(&self) -> bool {
+        (self.states().read().await).is_ok_and(|it| it.is_loss_accepted)
+    }
+
+    async fn end_acceptance(&self) {
+        match self.states().end_acceptance().await {
+            Ok(()) => info!("the backup is complete after an accepted loss"),
+            Err(failure) => warn!(%failure, "acceptance of a loss not removed, retrying"),
+        }
     }
 
     async fn before_point(&self, _round: u64) -> Result<(), String> {

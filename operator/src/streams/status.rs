@@ -340,8 +340,8 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
     }
     if !rolled_back.is_empty() {
         texts.push(format!(
-            "the bucket has records of {rolled_back} that the volumes have lost: restore from the bucket, or split these shards to \
-             continue without them. See docs/runbooks/data-lost.md"
+            "the bucket has records of {rolled_back} that the volumes have lost: restore from the bucket, or split these shards and \
+             accept the loss. See docs/runbooks/data-lost.md"
         ));
     }
     if texts.is_empty() {

@@ -16,7 +16,8 @@ pub use claim::{Claim, InvalidClaim, Standing};
 pub use collect::{KeptPoints, first_kept};
 pub use coverage::Coverage;
 pub use point::{
-    BackedUp, Continuity, Point, PointName, RoundSpans, TailReport, TailRequest, deleted_shards,
+    BackedUp, Continuity, LOSS_NOT_ACCEPTED, Point, PointName, RoundSpans, TailReport, TailRequest,
+    deleted_shards,
 };
 pub use restore::{RestorePlan, StateReplay, plan_restore};
 pub use status::{BackupStatus, FullCheck, point_age_max};

@@ -27,8 +27,8 @@ pub struct BackedUp {
     pub uid: ShardUid,
     pub span: ShardEnd,
     pub is_internal: bool,
-    /// It is internal, and in the last point it was behind while no other kind of shard was.
-    pub is_last_behind: bool,
+    /// A person has given up the records that the log may have lost.
+    pub is_loss_accepted: bool,
     /// The bucket has lost entries from this index on.
     pub resend_from: Option<u64>,
 }
@@ -41,16 +41,15 @@ pub enum Continuity {
     Rewound,
     /// It has lost entries, and new records would get their sequence numbers. The backup stays as it is.
     Broken,
-    /// An internal log has lost entries. If the volumes were rolled back by mistake, other shards are broken, and a restore needs
-    /// the lost checkpoints with their records. So the backup stays as it is until a point has shown that none is.
+    /// A closed or internal log has lost records. The volumes may have been rolled back by mistake, and any reshard closes a shard.
+    /// So the backup stays as it is until a person accepts the loss.
     Waits,
 }
 
 impl BackedUp {
     /// Whether the log that ends at `end` has the same last record.
     pub fn is_unchanged(&self, end: &ShardEnd) -> bool {
-        let last = |it: &ShardEnd| (it.next_ordinal, it.last_arrival);
-        last(end) == last(&self.span) && end.end_index >= self.span.end_index
+        has_same_last_record(end, &self.span) && end.end_index >= self.span.end_index
     }
 
     /// `has_last_entry` says whether the log has the entry with `span.last_checksum`.
@@ -59,14 +58,22 @@ impl BackedUp {
         let has_lost_close = self.span.is_closed && !end.is_closed;
         if has_last_entry && end.end_index >= self.span.end_index && !has_lost_close {
             Continuity::Continues
-        } else if end.is_closed || self.is_last_behind {
-            Continuity::Rewound
-        } else if self.is_internal {
-            Continuity::Waits
-        } else {
+        } else if !end.is_closed && !self.is_internal {
             Continuity::Broken
+        } else if self.is_loss_accepted || has_same_last_record(end, &self.span) {
+            Continuity::Rewound
+        } else {
+            Continuity::Waits
         }
     }
+}
+
+/// Why a shard [waits](Continuity::Waits).
+pub const LOSS_NOT_ACCEPTED: &str = "its log has lost records that the backup has, so the backup stays at the earlier state: \
+    restore from the bucket, or accept the loss. See docs/runbooks/data-lost.md";
+
+fn has_same_last_record(one: &ShardEnd, other: &ShardEnd) -> bool {
+    (one.next_ordinal, one.last_arrival) == (other.next_ordinal, other.last_arrival)
 }
 
 /// For each shard, the entries that the bucket has now, or why it lacks some. Entries after the last record are left out.
@@ -130,8 +137,7 @@ impl Point {
 #[derive(Clone, Debug, Default)]
 pub struct RoundSpans {
     previous: BTreeMap<ShardUid, ShardEnd>,
-    /// In the last point.
-    behind: BTreeSet<ShardUid>,
+    is_loss_accepted: bool,
     reported: BTreeMap<ShardUid, Result<ShardEnd, String>>,
 }
 
@@ -139,9 +145,13 @@ impl RoundSpans {
     pub fn after(previous: Option<&Point>) -> Self {
         previous.map_or_else(Self::default, |point| Self {
             previous: point.shards.clone(),
-            behind: point.behind.clone(),
-            reported: BTreeMap::new(),
+            ..Self::default()
         })
+    }
+
+    /// Lets closed and internal logs replace records of the backup that they have lost.
+    pub fn accept_loss(&mut self) {
+        self.is_loss_accepted = true;
     }
 
     /// The shards to ask. A child that is not open in the catalog counts as empty: it may get records at any time, and its
@@ -164,15 +174,9 @@ impl RoundSpans {
                 uid: shard.uid,
                 span: self.previous.get(&shard.uid).cloned().unwrap_or_default(),
                 is_internal: stream.name.is_internal(),
-                is_last_behind: false,
+                is_loss_accepted: self.is_loss_accepted,
                 resend_from: None,
             }));
-        }
-        let is_internal = |uid: &ShardUid| wanted.iter().any(|it| it.is_internal && it.uid == *uid);
-        if self.behind.iter().all(is_internal) {
-            for shard in &mut wanted {
-                shard.is_last_behind = self.behind.contains(&shard.uid);
-            }
         }
         wanted
     }
@@ -205,7 +209,11 @@ impl RoundSpans {
                 // Once a shard is in a point, its parents are complete.
                 let follows_gap =
                     previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
-                let span = match self.reported.get(&shard.uid) {
+                // A log that was rolled back to its cold range is archived without an upload, which would have shown the loss.
+                let has_lost = |it: Archive| it.next_ordinal < previous.next_ordinal;
+                let loss = (shard.archive.is_some_and(has_lost) && !self.is_loss_accepted)
+                    .then(|| Err(LOSS_NOT_ACCEPTED.to_owned()));
+                let span = match self.reported.get(&shard.uid).or(loss.as_ref()) {
                     None => match &shard.archive {
                         Some(archive) => archived_span(*archive, &previous),
                         None => previous,
@@ -231,7 +239,7 @@ impl RoundSpans {
 fn archived_span(archive: Archive, previous: &ShardEnd) -> ShardEnd {
     let mut span = with_later_start(&archive.to_end(), previous);
     let ends = span.start_index + 1..=span.end_index;
-    if previous.next_ordinal == span.next_ordinal && ends.contains(&previous.end_index) {
+    if has_same_last_record(previous, &span) && ends.contains(&previous.end_index) {
         (span.end_index, span.last_checksum) = (previous.end_index, previous.last_checksum);
     }
     span

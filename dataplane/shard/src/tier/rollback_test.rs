@@ -1,6 +1,7 @@
 //! Tests real rounds and restores around logs that lose entries: a stream's shard, and the internal one with its checkpoints.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anabranch_backup::owners::{self, Owner};
@@ -14,7 +15,7 @@ use anabranch_domain::catalog::{
 };
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_domain::quota::Limits;
-use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::tiering::{Archive, ShardEnd};
 use anabranch_domain::{ShardId, ShardUid, StreamName, StreamUid, Timestamp};
 use anabranch_process::Clock as _;
 use bytes::Bytes;
@@ -31,7 +32,8 @@ const COMMON: usize = 3;
 /// Each record has a checkpoint with the same text.
 type Texts = Vec<String>;
 
-struct Site(Server);
+/// With whether a loss is accepted.
+struct Site(Server, AtomicBool);
 
 #[tonic::async_trait]
 impl Installation for Site {
@@ -75,9 +77,25 @@ impl Installation for Site {
     fn is_deleted(&self, _: StreamUid) -> bool {
         false
     }
+
+    async fn is_loss_accepted(&self) -> bool {
+        self.1.load(Ordering::Relaxed)
+    }
+
+    async fn end_acceptance(&self) {
+        self.1.store(false, Ordering::Relaxed);
+    }
 }
 
 impl Site {
+    fn on(server: Server) -> Arc<Self> {
+        Arc::new(Self(server, AtomicBool::new(false)))
+    }
+
+    fn accept_loss(&self) {
+        self.1.store(true, Ordering::Relaxed);
+    }
+
     fn shard(&self, uid: ShardUid) -> Arc<ShardHandle> {
         self.0.registry.shard(uid, INITIAL_STATE)
     }
@@ -130,7 +148,7 @@ impl Site {
 
     async fn restarted(self: Arc<Self>) -> Arc<Self> {
         let server = Arc::into_inner(self).expect("no round runs").0;
-        Arc::new(Self(server.restarted().await))
+        Self::on(server.restarted().await)
     }
 
     async fn close(&self) {
@@ -149,7 +167,7 @@ impl Site {
         for (name, bytes) in self.0.backend.objects() {
             copy.insert(&name, bytes);
         }
-        let new = Self(Server::on(World::new(), copy));
+        let new = Self::on(Server::on(World::new(), copy));
         let bucket = new.0.tier().bucket();
         let found = restore::find(bucket, to, None).await?;
         let survey = Survey::of(bucket, &found.point).await?;
@@ -177,8 +195,7 @@ struct Fork {
 impl Fork {
     async fn new() -> Self {
         let backend = MemoryBackend::new();
-        let [lost, old] =
-            [(); 2].map(|()| Arc::new(Site(Server::on(World::new(), backend.clone()))));
+        let [lost, old] = [(); 2].map(|()| Site::on(Server::on(World::new(), backend.clone())));
         let texts = lost.put("common", COMMON).await;
         old.put("common", COMMON).await;
         old.0.world.pass_ms(3_600_000);
@@ -197,6 +214,14 @@ impl Fork {
         texts.extend(self.lost.put("lost later", 2).await);
         (self.lost.point().await.expect("complete"), texts)
     }
+}
+
+fn with_archive(catalog: &Snapshot, archive: Option<Archive>) -> Snapshot {
+    let mut stream = Stream::clone(&catalog.streams["orders"]);
+    let mut shard = Shard::clone(&stream.shards[&ShardId::FIRST]);
+    shard.archive = Some(archive.expect("an archive"));
+    stream.shards.insert(shard.id, shard.into());
+    catalog.with_stream(stream).expect("valid")
 }
 
 fn both(texts: &Texts) -> [Texts; 2] {
@@ -237,14 +262,21 @@ async fn old_volumes_that_start_by_mistake_destroy_nothing_also_with_an_outage_a
 async fn after_an_accepted_loss_the_backup_continues_and_no_point_mixes_two_histories() {
     for (has_chunks, new) in [(false, 0), (false, 2), (false, 9), (true, 0), (true, 4)] {
         let fork = Fork::new().await;
-        let (time, _) = fork.go_on(has_chunks).await;
+        let (time, good) = fork.go_on(has_chunks).await;
         let (old, chunks) = (&fork.old, fork.lost.names("shards/"));
         let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
         old.close().await;
         old.tier().await;
-        assert_eq!(old.names("shards/"), chunks, "only a round rewinds");
-        old.point().await.expect_err("the internal shard waits");
+        for _ in 0..3 {
+            let error = old.point().await.expect_err("a close accepts nothing");
+            assert!(error.to_string().contains("accept the loss"), "{error}");
+            old.tier().await;
+        }
+        assert_eq!(old.names("shards/"), chunks);
+        assert_eq!(old.restored(None).await.expect("restored"), both(&good));
+        old.accept_loss();
         old.point().await.expect("complete");
+        assert!(!old.is_loss_accepted().await, "it covers no later loss");
         old.tier().await;
         assert_eq!(old.0.problems(), "");
         assert_eq!(old.restored(None).await.expect("restored"), both(&kept));
@@ -259,6 +291,56 @@ async fn after_an_accepted_loss_the_backup_continues_and_no_point_mixes_two_hist
             Ok([records, _]) => assert!(new == 0 && records.len() == COMMON + 4, "{records:?}"),
             Err(error) => assert!(matches!(error, BackupError::Incomplete(_)), "{error}"),
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_checkpoints_stay_in_the_backup_although_no_other_shard_is_behind() {
+    let fork = Fork::new().await;
+    let appended = fork.lost.shard(STATE).append(records(&["lost"])).await;
+    appended.expect("it appends");
+    fork.lost.point().await.expect("complete");
+    for _ in 0..3 {
+        fork.old.point().await.expect_err("partial");
+    }
+    let [_, checkpoints] = fork.old.restored(None).await.expect("restored");
+    assert_eq!(checkpoints.last().expect("some"), "lost");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_with_fewer_records_than_the_backup_waits_until_the_loss_is_accepted() {
+    let fork = Fork::new().await;
+    fork.go_on(false).await;
+    let found = restore::find(fork.old.0.tier().bucket(), None, None).await;
+    let found = found.expect("found");
+    let end = fork.old.shard(SHARD).committed_end().await.expect("loaded");
+    let catalog = with_archive(&found.snapshot, Some(Archive::of(&end)));
+    let mut spans = RoundSpans::after(Some(&found.point));
+    let (kept, behind, _) = spans.clone().finish(&catalog);
+    assert_eq!((kept, behind), (found.point.shards, [SHARD].into()));
+    spans.accept_loss();
+    let (adopted, behind, _) = spans.finish(&catalog);
+    assert_eq!(adopted[&SHARD].next_ordinal, COMMON as u64);
+    assert!(behind.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rewound_shard_that_is_trimmed_before_its_point_keeps_no_checksum_of_the_lost_log() {
+    for new in 3..6 {
+        let fork = Fork::new().await;
+        fork.go_on(false).await;
+        let (old, points) = (&fork.old, fork.lost.names("points/"));
+        let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
+        old.close().await;
+        old.accept_loss();
+        old.point().await.expect("complete");
+        old.tier().await;
+        for name in &old.names("points/")[points.len()..] {
+            old.0.backend.remove(name);
+        }
+        old.accept_loss();
+        old.point().await.expect("complete");
+        assert_eq!(old.restored(None).await.expect("restored"), both(&kept));
     }
 }
 
@@ -367,12 +449,8 @@ async fn a_shard_keeps_its_checksum_when_it_is_archived() {
     site.point().await.expect("complete");
     let found = restore::find(site.0.tier().bucket(), None, None).await;
     let found = found.expect("found");
-    let mut stream = Stream::clone(&found.snapshot.streams["orders"]);
-    let mut shard = Shard::clone(&stream.shards[&ShardId::FIRST]);
-    shard.archive = site.shard(SHARD).archivable().await.expect("loaded");
-    assert!(shard.archive.is_some());
-    stream.shards.insert(shard.id, shard.into());
-    let catalog = found.snapshot.with_stream(stream).expect("valid");
+    let archive = site.shard(SHARD).archivable().await.expect("loaded");
+    let catalog = with_archive(&found.snapshot, archive);
     let (spans, ..) = RoundSpans::after(Some(&found.point)).finish(&catalog);
     let end = |it: &ShardEnd| (it.end_index, it.last_checksum.expect("known"));
     assert_eq!(end(&spans[&SHARD]), end(&found.point.shards[&SHARD]));

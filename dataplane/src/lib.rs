@@ -18,3 +18,4 @@ mod preflight;
 mod restore;
 pub mod standalone;
 mod tiering;
+mod time_text;

@@ -172,7 +172,6 @@ def test_an_encrypted_stream_stays_encrypted_and_needs_its_keys(site):
 def test_a_stream_that_was_encrypted_needs_its_keys_too(site, has_limits):
     """The restored server would back up a new key file, and the old one would leave the bucket."""
     key = recovery_key(site)
-    # Only with limits does the catalog have the time at which encryption stopped.
     site.new_server(*key).limits = has_limits
     kinesis = k.client(site.server.start())
     create(kinesis, STREAM)
@@ -187,8 +186,7 @@ def test_a_stream_that_was_encrypted_needs_its_keys_too(site, has_limits):
     assert site.server.stop() == 0
     assert site.new_server(data_dir=site.server.data_dir).start().stop() == 0
     assert "no recovery key any more" in site.server.log()
-    if has_limits:
-        assert "written without a recovery key" in site.restore(*key, code=1)[1].stderr
+    assert "written without a recovery key" in site.restore(*key, code=1)[1].stderr
 
 
 def test_access_keys_return_only_with_the_recovery_key(site):

@@ -187,11 +187,11 @@ pub struct RecentUses {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub mode_switches: Vec<Time>,
-    /// Calls of `StartStreamEncryption`.
+    /// Calls of `StartStreamEncryption`, and additions of `spec.encryption`. The last one stays.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub encryption_starts: Vec<Time>,
-    /// Calls of `StopStreamEncryption`.
+    /// Calls of `StopStreamEncryption`, and removals of `spec.encryption`. The last one stays.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub encryption_stops: Vec<Time>,

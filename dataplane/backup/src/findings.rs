@@ -14,6 +14,7 @@ pub(crate) struct Findings {
     pub full_check: Option<FullCheck>,
     pub check_error: Option<String>,
     pub collection_error: Option<String>,
+    pub missing_key: Option<String>,
 }
 
 impl Findings {
@@ -25,6 +26,7 @@ impl Findings {
             full_check: status.full_check.filter(|_| is_same),
             check_error: status.check_error.clone(),
             collection_error: status.collection_error.clone(),
+            missing_key: status.missing_key.clone(),
             ..Self::default()
         }
     }

@@ -26,6 +26,7 @@ mod golden_file;
 mod holds;
 mod inline_credentials;
 mod installation;
+mod key_check;
 mod metrics;
 #[cfg(test)]
 mod model_test;

@@ -43,6 +43,9 @@ pub(crate) struct CatalogObject {
     pub key_fingerprints: Vec<String>,
     /// Encrypted with the recovery key.
     pub secrets: Option<String>,
+    /// Without `secrets`: the time of the last point that had some, while it is in the restore window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets_until: Option<anabranch_domain::Timestamp>,
     /// The names of the pipes that only `secrets` has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld_pipes: Vec<String>,

@@ -103,6 +103,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         manifests: vec![json!({ "kind": "Pipe" })],
         key_fingerprints: vec!["ab".to_owned()],
         secrets: Some(key.encrypt(&secrets)),
+        secrets_until: None,
         withheld_pipes: Vec::new(),
     };
     let bytes = golden("catalog", &encode("catalogs/x", &object));
@@ -124,6 +125,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         manifests: Vec::new(),
         key_fingerprints: Vec::new(),
         secrets: Some(key.encrypt(&secrets)),
+        secrets_until: None,
         withheld_pipes: vec!["hook".to_owned()],
     };
     let bytes = golden("catalog_with_withheld_pipe", &encode("catalogs/x", &object));

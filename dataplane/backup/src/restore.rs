@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use anabranch_bucket::{Bucket, Listed, build_chunk, decode_object};
 use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
 use anabranch_domain::tiering::ShardEnd;
 use anabranch_domain::{ShardUid, StreamName, Timestamp};
 use anabranch_store::entry::{Entry, HEADER_LEN};
@@ -17,7 +16,9 @@ use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
 
 pub use crate::holds::{held_point, hold};
+use crate::key_check::encrypted_streams;
 use crate::objects::{self, CatalogObject};
+use crate::secrets::unsaved_secrets;
 pub use crate::verify::{rehearse, verify};
 use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, RecoveryKey, Secrets, Survey};
 
@@ -42,6 +43,8 @@ pub struct Found {
     pub key_fingerprints: Vec<String>,
     /// Whether the backup has secrets, with or without a key for them.
     pub has_secrets: bool,
+    /// Whether it has none, and an earlier point in the restore window had.
+    pub had_secrets: bool,
     pub secrets: Option<Secrets>,
     /// The pipes that `manifests` lacks, because they have credentials.
     pub withheld_pipes: Vec<String>,
@@ -50,12 +53,13 @@ pub struct Found {
 impl Found {
     /// A stream that is encrypted, or was so within its retention period.
     pub fn encrypted_stream(&self) -> Option<&StreamName> {
-        let stream = self.snapshot.streams.values().find(|stream| {
-            let horizon = trim_horizon(self.point.stopped_at(), stream.retention_hours);
-            let mut stops = stream.encryption_stops.times().iter();
-            stream.encryption.is_some() || stops.any(|it| it.plus(CLOCK_SKEW_MAX) >= horizon)
-        });
+        let stream = encrypted_streams(&self.point, &self.snapshot).next();
         stream.map(|it| &it.name)
+    }
+
+    /// What the point lacks because it was written without a recovery key.
+    pub fn unsaved_secrets(&self) -> Option<String> {
+        unsaved_secrets(self.had_secrets, self.encrypted_stream()).filter(|_| !self.has_secrets)
     }
 
     /// Empties the internal shards whose chunks are of another history. Returns whether there are any.
@@ -155,6 +159,7 @@ pub async fn open(
         manifests: object.manifests,
         key_fingerprints: object.key_fingerprints,
         has_secrets: object.secrets.is_some(),
+        had_secrets: object.secrets_until.is_some(),
         secrets,
         withheld_pipes: object.withheld_pipes,
     })

@@ -21,6 +21,7 @@ use tracing::{error, info, warn};
 use crate::checker::Checker;
 use crate::collector::Collector;
 use crate::findings::Findings;
+use crate::key_check::{KeyCheck, encrypted_streams};
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::owners::{self, Owner};
 use crate::secrets::unsaved_secrets;
@@ -68,6 +69,8 @@ pub struct Backup {
     progress: Mutex<Option<Progress>>,
     /// The last point of this process, with its catalog.
     newest: std::sync::Mutex<Option<(Arc<Point>, Arc<Snapshot>)>>,
+    /// Of the keys that the installation had in the last round.
+    key_fingerprints: std::sync::Mutex<Vec<String>>,
     findings: std::sync::Mutex<Findings>,
     /// The round before which the collector may have deleted tails.
     collected: AtomicU64,
@@ -132,6 +135,7 @@ impl Backup {
             status: watch::Sender::default(),
             progress: Mutex::default(),
             newest: std::sync::Mutex::default(),
+            key_fingerprints: std::sync::Mutex::default(),
             findings: std::sync::Mutex::default(),
             collected: AtomicU64::new(0),
         }
@@ -170,6 +174,7 @@ impl Backup {
             error = rounds => Err(error),
             () = self.collect_periodically() => Ok(()),
             () = self.check_after_rounds() => Ok(()),
+            () = Box::pin(self.check_keys_after_rounds()) => Ok(()),
         }
     }
 
@@ -205,6 +210,16 @@ impl Backup {
             status
                 .collection_error
                 .clone_from(&findings.collection_error);
+            let unsaved = progress.as_ref().and_then(Progress::unsaved_secrets);
+            for (shown, problem) in [
+                (&mut status.unsaved_secrets, unsaved),
+                (&mut status.missing_key, findings.missing_key.clone()),
+            ] {
+                if let (None, Some(problem)) = (&*shown, &problem) {
+                    warn!(problem, "a restore would lack keys");
+                }
+                *shown = problem;
+            }
             let text = error.map(|error| with_causes(error));
             match (&status.last_error, &text) {
                 (None, Some(error)) => warn!(error, "backup failed, retrying"),
@@ -303,6 +318,13 @@ impl Backup {
         let of_tails = objects::last_tail_round(&self.bucket, self.claim.generation).await?;
         progress.round = progress.round.max(of_tails.unwrap_or(0));
         let Some(newest) = newest else {
+            if progress.has_history && self.options.recovery_key.is_none() {
+                progress.secrets_until = match self.secrets_of_predecessor().await {
+                    Err(BackupError::UnknownVersion { .. }) => None,
+                    Err(error) if error.is_loss() => None,
+                    time => time?,
+                };
+            }
             return Ok(progress);
         };
         if last_round.is_some_and(|round| round < newest.round)
@@ -318,11 +340,9 @@ impl Backup {
             return Ok(progress);
         };
         let read = objects::read::<CatalogObject>(&self.bucket, &point.catalog).await;
-        if self.options.recovery_key.is_none() && read.as_ref().is_ok_and(|it| it.secrets.is_some())
-        {
-            warn!(
-                "there is no recovery key any more, so new restore points lack the encryption keys, access keys and Secrets"
-            );
+        if let Ok(object) = &read {
+            progress.has_secrets = object.secrets.is_some();
+            progress.secrets_until = secrets_until(&point, object);
         }
         match read.and_then(|object| object.snapshot(&point.catalog)) {
             Ok(catalog) => progress.catalog = Some(Arc::new(catalog)),
@@ -332,6 +352,16 @@ impl Backup {
         progress.has_history = self.claim.generation > 1 || point.name != newest;
         progress.point = Some(Arc::new(point));
         Ok(progress)
+    }
+
+    /// As [`secrets_until`], for the newest point of an earlier owner.
+    async fn secrets_of_predecessor(&self) -> Result<Option<Timestamp>, BackupError> {
+        let Some(name) = objects::newest_point(&self.bucket).await? else {
+            return Ok(None);
+        };
+        let point = objects::read_point(&self.bucket, name).await?;
+        let object = objects::read(&self.bucket, &point.catalog).await?;
+        Ok(secrets_until(&point, &object))
     }
 
     /// `newest`, or a point shortly before it. Only their spans show that a log has lost entries.
@@ -375,6 +405,7 @@ impl Backup {
         self.upload(&earlier, true, round, &mut spans).await;
         let resources = self.installation.resources().await;
         let resources = resources.map_err(BackupError::Installation)?;
+        lock(&self.key_fingerprints).clone_from(&resources.key_fingerprints);
         let catalog = self.installation.snapshot();
         self.upload(&catalog, false, round, &mut spans).await;
 
@@ -407,6 +438,7 @@ impl Backup {
         progress.attempted.push_back(point.name);
         objects::write(&self.bucket, &name, Arc::clone(&point)).await?;
         progress.attempted.clear();
+        progress.has_secrets = self.options.recovery_key.is_some();
         *lock(&self.newest) = Some((Arc::clone(&point), Arc::clone(&catalog)));
         (progress.point, progress.catalog) = (Some(point), Some(catalog));
         if is_loss_accepted && reason.is_none() {
@@ -458,7 +490,9 @@ impl Backup {
         catalog: &Arc<Snapshot>,
         resources: Resources,
     ) -> Result<String, BackupError> {
-        if std::mem::take(&mut self.findings().lacks_catalog) {
+        let is_old = |time: &mut Timestamp| *time < self.clock.horizon(self.options.window);
+        let forgets_secrets = progress.secrets_until.take_if(is_old).is_some();
+        if std::mem::take(&mut self.findings().lacks_catalog) || forgets_secrets {
             progress.uploaded = None;
         }
         if let Some((name, uploaded, same)) = &progress.uploaded
@@ -486,6 +520,7 @@ impl Backup {
             withheld_pipes,
             key_fingerprints: resources.key_fingerprints.clone(),
             secrets: key.map(|key| key.encrypt(&secrets)),
+            secrets_until: progress.secrets_until.filter(|_| key.is_none()),
         };
         let name = round_name(CATALOGS, self.claim.generation, progress.round, "");
         objects::write(&self.bucket, &name, object).await?;
@@ -536,6 +571,20 @@ impl Backup {
         // The sender is a field of `self`, so this never ends.
         while status.changed().await.is_ok() {
             self.check(&mut checker).await;
+        }
+    }
+
+    async fn check_keys_after_rounds(&self) {
+        let (mut status, mut check) = (self.status(), KeyCheck::default());
+        // The sender is a field of `self`, so this never ends.
+        while status.changed().await.is_ok() {
+            let known = lock(&self.key_fingerprints).clone();
+            let newest = lock(&self.newest).clone();
+            if let Some((point, catalog)) = newest.filter(|_| check.is_due(&known))
+                && let Ok(missing) = check.run(&self.bucket, (&point, &catalog), known).await
+            {
+                self.findings().missing_key = missing;
+            }
         }
     }
 

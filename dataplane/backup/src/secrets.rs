@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use anabranch_domain::StreamName;
 use base64_simd::STANDARD;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom as _, SystemRandom};
@@ -35,6 +36,17 @@ impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Secrets").finish_non_exhaustive()
     }
+}
+
+/// The warning for a point without secrets. `None` if nothing shows that they are wanted.
+pub(crate) fn unsaved_secrets(had_secrets: bool, encrypted: Option<&StreamName>) -> Option<String> {
+    if had_secrets {
+        let text = "there is no recovery key any more, so new restore points lack the encryption keys, access keys and Secrets";
+        return Some(text.to_owned());
+    }
+    encrypted.map(|stream| {
+        format!("there is no recovery key, so new restore points lack the encryption keys of the stream {stream}")
+    })
 }
 
 /// Its `Debug` output omits the key.

@@ -187,6 +187,8 @@ fn last_writes(
         ..stream.clone()
     };
     let mut status = rendering::stream_status(&creating, &catalog.account);
+    // They show that a stream was encrypted.
+    status["recentUses"] = rendering::recent_uses(stream)["recentUses"].take();
     // The restored shards stay, whatever number the manifest has.
     status["appliedShards"] = json!(object.spec.shards);
     let status = Verb::PatchStatus(json!({ "status": status }));

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
-use anabranch_domain::backup::{BackupStatus, point_age_max};
+use anabranch_domain::backup::{AHEAD_MAX, BackupStatus, point_age_max};
 use serde::{Deserialize, Serialize};
 
-/// A time may be so far ahead of the reader's clock.
-const AHEAD_MAX: Duration = Duration::from_mins(1);
 /// How long the status names what a restore has not brought back.
 const PARTIAL_RESTORE_SHOWN: Duration = Duration::from_hours(24);
 

@@ -232,7 +232,12 @@ impl ShardRegistry {
         drop(state);
         for (uid, kind, index, problem) in latest {
             let is_over = self.get(uid).is_some_and(|shard| {
-                let first = shard.journal().visible().map(|visible| visible.start);
+                let local = shard.journal().visible().map(|visible| visible.start);
+                // The copy in the bucket needs the same key.
+                let cold = shard.journal().cold_range().map(|it| it.start_index);
+                let first = cold
+                    .filter(|_| matches!(kind, Kind::MissingKey(_)))
+                    .or(local);
                 let is_trimmed = index.zip(first).is_some_and(|(at, first)| at < first);
                 is_trimmed || (kind == Kind::Unusable && shard.group().is_running())
             });

@@ -10,9 +10,8 @@ use anabranch_bucket::{Bucket, ConnectionArgs};
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
 };
-use anabranch_client::rfc3339;
 use anabranch_domain::Timestamp;
-use anabranch_domain::backup::{Point, PointName};
+use anabranch_domain::backup::{AHEAD_MAX, Point, PointName};
 use anabranch_process::{Clock as _, SystemClock};
 use anyhow::bail;
 use clap::{Args, Subcommand};
@@ -20,12 +19,11 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::standalone::backup::BackupSettings;
+use crate::time_text::time_text;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Keeps a deadline from overflowing.
 const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
-/// A point may be so far ahead of this clock.
-const AHEAD_MAX: Duration = Duration::from_mins(1);
 const CHECKED: &str =
     "checked the names and sizes of its objects: `anabranch backup verify` also reads the records";
 
@@ -101,10 +99,6 @@ pub(super) async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
     Ok(outcome)
 }
 
-pub(crate) fn time_text(time: Timestamp) -> String {
-    rfc3339(anabranch_wire::Timestamp(time.as_millis().cast_signed()))
-}
-
 pub(super) fn describe_time(time: Timestamp) -> String {
     let now = SystemClock.now();
     if time > now.plus(AHEAD_MAX) {
@@ -121,14 +115,26 @@ fn partial_line(point: &Point) -> Option<String> {
     (count > 0).then(|| format!("the newest point is partial: {count} shards are behind. Last complete point: {complete}"))
 }
 
+/// What a point lacks.
+struct Lacks {
+    loss: Option<String>,
+    secrets: Option<String>,
+}
+
 /// From listings and the footers of tails. It downloads no records.
-async fn loss_of(bucket: &Bucket, point: &Point) -> Result<Option<String>, BackupError> {
+async fn lacks_of(bucket: &Bucket, point: &Point) -> Result<Lacks, BackupError> {
     let found = match restore::open(bucket, point.clone(), None).await {
-        Err(error) if error.is_loss() => return Ok(Some(error.to_string())),
+        Err(error) if error.is_loss() => {
+            let (loss, secrets) = (Some(error.to_string()), None);
+            return Ok(Lacks { loss, secrets });
+        }
         found => found?,
     };
     let checked = Survey::of(bucket, point).await?.check(&found.snapshot);
-    Ok(checked.err().map(|error| error.to_string()))
+    Ok(Lacks {
+        loss: checked.err().map(|error| error.to_string()),
+        secrets: found.unsaved_secrets(),
+    })
 }
 
 async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, Value, Outcome)> {
@@ -158,11 +164,12 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
         "the age of the backup is unknown: the clock of this machine or of the owner is wrong"
             .to_owned()
     }));
-    let loss = loss_of(bucket, &point).await?;
+    let Lacks { loss, secrets } = lacks_of(bucket, &point).await?;
     lines.extend(
         loss.as_ref()
             .map(|it| format!("the backup is damaged: {it}")),
     );
+    lines.extend(secrets.as_ref().map(|it| format!("warning: {it}")));
     lines.push(CHECKED.to_owned());
     let is_current = !is_old && !is_ahead && point.behind.is_empty() && loss.is_none();
     let json = json!({
@@ -174,6 +181,7 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
         "newestCompletePoint": point.complete_at.map(time_text),
         "isCurrent": is_current,
         "loss": loss,
+        "unsavedSecrets": secrets,
     });
     let outcome = if is_current {
         Outcome::Done
@@ -189,7 +197,7 @@ async fn next_intact_point(bucket: &Bucket, limit: Duration) -> anyhow::Result<P
     let mut loss = None;
     while let Ok(point) = timeout_at(deadline, next_point(bucket)).await {
         let point = point?;
-        loss = loss_of(bucket, &point).await?;
+        loss = lacks_of(bucket, &point).await?.loss;
         if loss.is_none() {
             return Ok(point.name);
         }

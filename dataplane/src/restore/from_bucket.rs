@@ -289,7 +289,7 @@ impl Prepared {
                 "the stream {stream} has encrypted records, and keys are missing"
             ));
         }
-        // The catalog does not know each stream that was encrypted once.
+        // The catalog of an earlier release does not know each stream that was encrypted once.
         let drops_keys = !is_drill
             && found.has_secrets
             && found.secrets.is_none()

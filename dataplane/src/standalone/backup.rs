@@ -29,8 +29,8 @@ use tracing::warn;
 use super::StandaloneOptions;
 use super::assemble::{Components, KEY_FILE};
 use super::options::Authentication;
-use crate::cli::backup::time_text;
 use crate::restore::{StoredClaim, drill};
+use crate::time_text::time_text;
 
 /// How long a start waits for the bucket to name its owner.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);

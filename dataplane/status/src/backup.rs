@@ -6,15 +6,19 @@ use anabranch_domain::Timestamp;
 use crate::shapes::{Backup, Level, Problem, Screen};
 
 pub fn describe_backup(report: &BackupReport, now: Timestamp) -> Backup {
+    let state = report.state(now);
+    let of_state = match &state {
+        BackupState::Behind(cause) | BackupState::Damaged(cause) | BackupState::Unknown(cause) => {
+            Some(cause.as_str())
+        }
+        BackupState::Current | BackupState::Starting => None,
+    };
+    let causes = of_state.into_iter().chain(report.status.key_problems());
+    let causes: Vec<_> = causes.collect();
     Backup {
         age_seconds: report.age(now).map(|age| age.as_secs()),
         check_age_seconds: report.check_age(now).map(|age| age.as_secs()),
-        error: match report.state(now) {
-            BackupState::Behind(cause)
-            | BackupState::Damaged(cause)
-            | BackupState::Unknown(cause) => Some(cause),
-            BackupState::Current | BackupState::Starting => None,
-        },
+        error: (!causes.is_empty()).then(|| causes.join("; ")),
     }
 }
 
@@ -43,6 +47,16 @@ pub(crate) fn problems(report: &BackupReport, now: Timestamp) -> Vec<Problem> {
         )),
     };
     let warnings = [
+        (
+            "Records cannot be read",
+            report.status.missing_key.clone(),
+            "Add the earlier key to `retired` in the key file. Restore points from before its removal have it, if there was a recovery key.",
+        ),
+        (
+            "The backup lacks secrets",
+            report.status.unsaved_secrets.clone(),
+            "Set --recovery-key, or `recoveryKeySecretName` in the chart. Until then, keep a copy of the key file and the other secrets.",
+        ),
         (
             "The restore lacks",
             report.not_restored(now),

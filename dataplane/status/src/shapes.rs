@@ -126,7 +126,7 @@ pub struct Backup {
     /// The time since all shards were last checked for lost objects, if that is known.
     #[serde(default)]
     pub check_age_seconds: Option<u64>,
-    /// Why the backup is behind, damaged or not known to be usable.
+    /// Why the backup is behind, damaged or not known to be usable, and which keys it lacks.
     pub error: Option<String>,
 }
 

@@ -245,7 +245,12 @@ impl BackupController {
 
 /// An operator that has not reached the bucket yet knows no point. Those of its predecessor are still there.
 fn after_round(before: &BackupStatus, status: BackupStatus) -> BackupStatus {
+    let unsaved_secrets = match status.newest_point {
+        Some(_) => status.unsaved_secrets,
+        None => before.unsaved_secrets.clone(),
+    };
     BackupStatus {
+        unsaved_secrets,
         newest_point: status.newest_point.or(before.newest_point),
         newest_complete_point: status
             .newest_complete_point

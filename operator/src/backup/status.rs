@@ -49,6 +49,9 @@ pub(crate) fn amend(
     if let Some(missing) = report.not_restored(time) {
         update.message = format!("{}. The restore lacks {missing}", update.message);
     }
+    for problem in report.status.key_problems() {
+        update.message = format!("{}. Warning: {problem}", update.message);
+    }
     record(conditions, update, generation, now);
 }
 
@@ -100,6 +103,7 @@ mod tests {
         let mut report = BackupReport::default();
         report.status.newest_complete_point = Some(Timestamp::from_secs(100));
         report.status.loss = Some("tails/1".to_owned());
+        report.status.unsaved_secrets = Some("no recovery key".to_owned());
         let (time, missing) = (Timestamp::from_secs(90), vec!["shard 7".to_owned()]);
         report.partial_restore = Some(anabranch_catalog::PartialRestore { time, missing });
         for (now, has_restore) in [(100, true), (90_000, false)] {
@@ -108,6 +112,7 @@ mod tests {
             amend(&mut conditions, Some(&report), Some(time), (None, now));
             assert_eq!(conditions[0].status, ConditionStatus::False);
             assert!(conditions[0].message.contains("tails/1"));
+            assert!(conditions[0].message.contains("no recovery key"));
             assert_eq!(conditions[0].message.contains("shard 7"), has_restore);
         }
     }

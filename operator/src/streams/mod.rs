@@ -6,6 +6,7 @@
 
 mod adoption;
 mod apply;
+mod encryption;
 mod internal_state;
 mod moving;
 mod observe;

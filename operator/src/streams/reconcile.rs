@@ -16,6 +16,7 @@ use kube::ResourceExt as _;
 use tracing::{info, warn};
 
 use super::apply::{create_or_adopt, write_health, write_status};
+use super::encryption::note_encryption;
 use super::internal_state::{follow_factor, highest_factor};
 use super::own_pool::{Refusal, apply_own_pool};
 use super::plan::{Decision, decide};
@@ -274,6 +275,7 @@ async fn reconcile_stream(
     }
     let api = kube::Api::namespaced(streams.client.clone(), &streams.namespace);
     restore_finalizer(&api, object).await?;
+    note_encryption(&api, object).await?;
     if let (Decision::None, Some(pool), Some(all)) = (&decision, &object.spec.pool, pools)
         && !all.contains_key(pool)
     {

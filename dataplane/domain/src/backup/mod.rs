@@ -20,5 +20,5 @@ pub use point::{
     deleted_shards,
 };
 pub use restore::{RestorePlan, StateReplay, plan_restore};
-pub use status::{BackupStatus, FullCheck, point_age_max};
+pub use status::{AHEAD_MAX, BackupStatus, FullCheck, point_age_max};
 pub use stored_catalog::StoredCatalog;

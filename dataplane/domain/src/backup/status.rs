@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
+/// The time of a point may be so far ahead of the reader's clock.
+pub const AHEAD_MAX: Duration = Duration::from_mins(1);
 /// A backup is behind after this time, or after [`ROUNDS_MAX`] intervals if they are longer.
 const AGE_MAX: Duration = Duration::from_mins(1);
 const ROUNDS_MAX: u32 = 3;
@@ -36,6 +38,10 @@ pub struct BackupStatus {
     pub check_error: Option<String>,
     /// Why the last deletion of old objects failed.
     pub collection_error: Option<String>,
+    /// What the newest point lacks because there is no recovery key.
+    pub unsaved_secrets: Option<String>,
+    /// Which key of records in the bucket the installation lacks.
+    pub missing_key: Option<String>,
 }
 
 /// The last search for lost objects that covered all shards.
@@ -69,5 +75,11 @@ impl BackupStatus {
         let is_overdue = times.is_some_and(|(check, point)| !check.is_valid_at(point));
         let overdue = is_overdue.then_some("the check of all shards is overdue");
         self.check_error.as_deref().or(overdue)
+    }
+
+    /// Why a restore of a current point may still give records that cannot be read, or lack secrets.
+    pub fn key_problems(&self) -> impl Iterator<Item = &str> {
+        let problems = self.missing_key.iter().chain(&self.unsaved_secrets);
+        problems.map(String::as_str)
     }
 }

@@ -11,6 +11,7 @@ use super::{
     ShardLevelMetric, ShardStatus, Tags,
 };
 use crate::lineage::{InvalidShardRanges, OpenShards};
+use crate::retention::{CLOCK_SKEW_MAX, trim_horizon};
 use crate::{ConsumerName, KeyId, ShardId, StreamName, StreamUid, Timestamp, quota};
 
 /// The status of a stream in AWS's API.
@@ -149,7 +150,7 @@ pub struct Stream {
     /// Past calls of `StartStreamEncryption`.
     #[serde(default)]
     pub encryption_starts: RecentUses,
-    /// Past calls of `StopStreamEncryption`.
+    /// Past calls of `StopStreamEncryption`. The last one stays, however old it is.
     #[serde(default)]
     pub encryption_stops: RecentUses,
     /// All shards that may still have records, open or closed.
@@ -174,6 +175,17 @@ impl Stream {
     /// Whether the stream serves reads and writes.
     pub const fn is_serving(&self) -> bool {
         matches!(self.status, StreamStatus::Active | StreamStatus::Updating)
+    }
+
+    /// Whether the stream is encrypted, or was so within its retention period before `now`.
+    pub fn may_have_encrypted_records(&self, now: Timestamp) -> bool {
+        let start = self.encryption_starts.times().iter().max();
+        let stop = self.encryption_stops.times().iter().max();
+        let horizon = trim_horizon(now, self.retention_hours);
+        // In a cluster, the operator notes the stop only after the spec has changed.
+        self.encryption.is_some()
+            || start > stop
+            || stop.is_some_and(|it| it.plus(CLOCK_SKEW_MAX) >= horizon)
     }
 
     pub fn open_shard_count(&self) -> u32 {

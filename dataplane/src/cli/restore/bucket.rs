@@ -17,10 +17,11 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::backup::{describe_time, time_text};
+use crate::cli::backup::describe_time;
 use crate::cli::standalone::runtime;
 use crate::restore::{BucketRestore, CREDENTIALS_FILE, Prepared};
 use crate::standalone::backup::read_recovery_key;
+use crate::time_text::time_text;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "From a bucket")]

@@ -41,9 +41,11 @@ impl StopStreamEncryption {
         if let Some((uses, limit)) = exhausted_quota(&stream.encryption_stops, quota, now) {
             return Err(ChangeError::TooManyEncryptionChanges { uses, limit });
         }
-        stream.encryption_stops = stream
-            .encryption_stops
-            .with_use_at(now, stored_uses_max(quota));
+        // Also without a quota, the last stop tells a restore that records may need keys.
+        if quota.is_some() || stream.encryption.is_some() {
+            let uses_max = stored_uses_max(quota).max(1);
+            stream.encryption_stops = stream.encryption_stops.with_use_at(now, uses_max);
+        }
         stream.encryption = None;
         edit.put_stream(stream);
         Ok(())

@@ -1,0 +1,97 @@
+"""The status says when a restore would lack keys."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+from typing import Any
+
+import pytest
+from botocore.exceptions import ClientError
+
+from backup.sites import FIRST, STREAM, Site, put, read
+from backup.test_restore import recovery_key
+from backup.test_status import overview
+from harness import kinesis as k
+
+KEY = {"StreamName": STREAM, "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
+DROPPED = "no recovery key any more"
+NEVER = f"lack the encryption keys of the stream {STREAM}"
+MISSING = f"of records that the stream {STREAM} has in the bucket"
+
+
+def unsaved(site: Site) -> str | None:
+    """What `anabranch backup status` says about a new point."""
+    site.back_up()
+    found: str | None = json.loads(site.run("backup", "status", site.url, "-o", "json").stdout)["unsavedSecrets"]
+    return found
+
+
+def restart(site: Site, *flags: str) -> None:
+    assert site.server.stop() == 0
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+
+
+def put_encrypted(kinesis: Any) -> None:
+    kinesis.start_stream_encryption(**KEY)
+    k.wait_active(kinesis, STREAM)
+    put(kinesis, b"secret")
+
+
+def test_a_dropped_recovery_key_is_a_warning_until_it_is_back_or_its_points_are_gone(site: Site) -> None:
+    key = recovery_key(site)
+    site.start(*key)
+    assert unsaved(site) is None
+    for _ in range(2):
+        restart(site)
+        assert DROPPED in str(unsaved(site)) and DROPPED in overview(site)
+    assert f"warning: there is {DROPPED}" in site.run("backup", "status", site.url).stdout
+
+    restart(site, *key)
+    assert unsaved(site) is None and "recovery key" not in overview(site)
+
+    site.lose_server()
+    site.recover(*key)
+    assert DROPPED in str(unsaved(site))
+    restart(site, "--restore-window", "1s")
+    k.eventually(lambda: unsaved(site) is None, what="the end of the warning")
+
+
+def test_without_a_recovery_key_only_encrypted_records_are_a_warning(site: Site) -> None:
+    kinesis = site.start()
+    put(kinesis, b"plain")
+    assert unsaved(site) is None and "warning" not in overview(site)
+
+    put_encrypted(kinesis)
+    assert NEVER in str(unsaved(site)) and NEVER in overview(site)
+
+    kinesis.stop_stream_encryption(**KEY)
+    restart(site)
+    assert NEVER in str(unsaved(site)) and NEVER in overview(site)
+    assert "has encrypted records" in site.restore("--read-only", code=1)[1].stderr
+
+
+def test_a_missing_key_of_records_in_the_bucket_is_reported_until_it_is_back(site: Site) -> None:
+    old, new = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {old}")
+    flags = ("--encryption-keys", str(keys), *recovery_key(site))
+    put_encrypted(site.start(*flags))
+    site.back_up()
+    site.lose_server()
+
+    keys.write_text(f"default: {new}")
+    target, _ = site.restore("--allow-missing", code=3)
+    kinesis = k.client(site.new_server(*flags, data_dir=target).start())
+    k.eventually(lambda: MISSING in overview(site), what="the missing key, without a read")
+
+    keys.write_text(f"default: {new}\nretired: [{old}]")
+    k.eventually(lambda: "lacks" not in overview(site), what="the end of the warning")
+    assert read(kinesis) == [b"secret"]
+
+    keys.write_text(f"default: {new}")
+    k.eventually(lambda: MISSING in overview(site), what="the removed key")
+    with pytest.raises(ClientError):
+        kinesis.get_records(ShardIterator=k.iterator(kinesis, STREAM, FIRST))
+    assert "the key file lacks their key" in overview(site)

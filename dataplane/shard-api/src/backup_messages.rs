@@ -19,6 +19,7 @@ pub fn end_to(end: &ShardEnd) -> pb::ShardEnd {
         epoch: end.epoch,
         children: end.children.iter().map(|child| child.index()).collect(),
         last_checksum: end.last_checksum,
+        has_diverged: end.has_diverged,
         rewind: (end.rewind).map(|Rewind { round, start_index }| pb::Rewind { round, start_index }),
     }
 }
@@ -37,6 +38,7 @@ pub fn end_from(end: Option<pb::ShardEnd>) -> Result<ShardEnd, Malformed> {
         epoch: end.epoch,
         children: children.map_err(|_| Malformed("end.children"))?,
         last_checksum: end.last_checksum,
+        has_diverged: end.has_diverged,
         rewind: (end.rewind).map(|pb::Rewind { round, start_index }| Rewind { round, start_index }),
     })
 }

@@ -225,7 +225,14 @@ impl RoundSpans {
                             reason = Some(format!("{id} of the stream {name}: {error}"));
                         }
                         behind.insert(shard.uid);
-                        previous
+                        // In a cluster, the error has the answers of all replicas.
+                        let waits = answer
+                            .as_ref()
+                            .is_err_and(|it| it.contains(LOSS_NOT_ACCEPTED));
+                        ShardEnd {
+                            has_diverged: previous.has_diverged || waits,
+                            ..previous
+                        }
                     }
                 };
                 spans.insert(shard.uid, span);

@@ -26,6 +26,9 @@ pub struct ShardEnd {
     pub last_checksum: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewind: Option<Rewind>,
+    /// A round has found a log without the last entry. A log that has trimmed that index since may be the same one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_diverged: bool,
 }
 
 /// A round has found that the log lost entries of the backup and uses their indexes again. It has put the log into chunks.

@@ -37,6 +37,7 @@ pub(super) struct Span {
     start_index: u64,
     pub end_index: u64,
     pub last_checksum: Option<u32>,
+    pub has_diverged: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -404,6 +405,7 @@ async fn newest_spans(bucket: &Bucket) -> Result<BTreeMap<ShardUid, Span>, Bucke
             start_index: end.start_index,
             end_index: end.end_index,
             last_checksum: end.last_checksum,
+            has_diverged: end.has_diverged,
         };
         (*shard, span)
     };

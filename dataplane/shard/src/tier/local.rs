@@ -87,17 +87,19 @@ pub(super) async fn estimate_bytes(
     journal.read_blocking(estimate).await
 }
 
-/// Whether the entry before `end_index` has `checksum`, so that the log has all entries up to there. True if it is trimmed.
+/// Whether the entry before `end_index` has `checksum`, so that the log has all entries up to there. An entry that is trimmed
+/// counts as there, unless a log `has_diverged` at it.
 pub(super) async fn has_entry(
     group: &Group,
     end_index: u64,
     checksum: Option<u32>,
+    has_diverged: bool,
 ) -> Result<bool, LogError> {
     let visible = group.journal().visible().ok_or(LogError::Reloading)?;
     let Some(checksum) =
         checksum.filter(|_| (visible.start + 1..=visible.end).contains(&end_index))
     else {
-        return Ok(end_index <= visible.end);
+        return Ok(end_index <= visible.end && !has_diverged);
     };
     match intact_header(group, end_index - 1).await {
         Ok(last) => Ok(last.checksum(group.journal().shard()) == checksum),

@@ -59,7 +59,8 @@ impl Tier {
             return Ok(());
         }
         let span = self.downloads.newest_span(shard).await?;
-        let has_end = || local::has_entry(group, span.end_index, span.last_checksum);
+        let has_end =
+            || local::has_entry(group, span.end_index, span.last_checksum, span.has_diverged);
         if !has_end().await? {
             // A new leader may not have applied it yet.
             group.read_index().confirm().await?;
@@ -105,7 +106,8 @@ impl Tier {
 impl ShardHandle {
     /// Whether the log has all entries of `span`, as far as it can tell. Call it on a confirmed leader.
     pub(crate) async fn has_end_of(&self, span: &ShardEnd) -> Result<bool, ReadError> {
-        Ok(local::has_entry(self.group(), span.end_index, span.last_checksum).await?)
+        let (index, checksum) = (span.end_index, span.last_checksum);
+        Ok(local::has_entry(self.group(), index, checksum, span.has_diverged).await?)
     }
 
     /// A restore point has entries that this log lacks. The shard refuses puts and uploads nothing, until it is closed.

@@ -143,7 +143,7 @@ async fn a_log_behind_a_restore_point_uploads_nothing_until_it_is_closed() {
     let entries = shard.entries(5..6, 1).await.expect("read");
     let checksum = entries[0].envelope().checksum(SHARD);
     for (end_index, is_there) in [(6, true), (7, false), (99, false)] {
-        let found = has_entry(shard.group(), end_index, Some(checksum)).await;
+        let found = has_entry(shard.group(), end_index, Some(checksum), false).await;
         assert_eq!(found.ok(), Some(is_there));
     }
     shard.note_lost_entries();

@@ -308,6 +308,30 @@ async fn lost_checkpoints_stay_in_the_backup_although_no_other_shard_is_behind()
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_checkpoints_stay_in_the_backup_after_a_trim_of_the_log_that_has_replaced_them() {
+    let fork = Fork::new().await;
+    let appended = fork.lost.shard(STATE).append(records(&["lost"])).await;
+    appended.expect("it appends");
+    fork.lost.point().await.expect("complete");
+    let old = fork.old;
+    old.point().await.expect_err("partial");
+    let new = old.put("new", 9).await;
+    let trimmed = old.shard(STATE).trim(Timestamp::MAX, 8).await;
+    assert!(trimmed.expect("trimmed").entries > 6);
+    let old = old.restarted().await;
+    old.tier().await;
+    old.point().await.expect_err("partial");
+    let [_, checkpoints] = old.restored(None).await.expect("restored");
+    assert_eq!(checkpoints.last().expect("some"), "lost");
+    old.accept_loss();
+    for _ in 0..2 {
+        old.point().await.expect("complete");
+    }
+    let [_, checkpoints] = old.restored(None).await.expect("restored");
+    assert_eq!(checkpoints.last(), new.last());
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_archive_with_fewer_records_than_the_backup_waits_until_the_loss_is_accepted() {
     let fork = Fork::new().await;
     fork.go_on(false).await;
@@ -317,7 +341,8 @@ async fn an_archive_with_fewer_records_than_the_backup_waits_until_the_loss_is_a
     let catalog = with_archive(&found.snapshot, Some(Archive::of(&end)));
     let mut spans = RoundSpans::after(Some(&found.point));
     let (kept, behind, _) = spans.clone().finish(&catalog);
-    assert_eq!((kept, behind), (found.point.shards, [SHARD].into()));
+    assert_eq!(kept[&SHARD].end_index, found.point.shards[&SHARD].end_index);
+    assert_eq!(behind, [SHARD].into());
     spans.accept_loss();
     let (adopted, behind, _) = spans.finish(&catalog);
     assert_eq!(adopted[&SHARD].next_ordinal, COMMON as u64);

@@ -169,17 +169,6 @@ impl Tier {
         })
     }
 
-    /// A listing shows that a missing object is back, but not that a damaged one is.
-    fn note_listed(&self, shard: ShardUid, indexes: std::ops::Range<u64>) {
-        let was_missing = matches!(
-            self.lock().unreadable.get(&shard),
-            Some((_, BucketError::Missing { .. }))
-        );
-        if was_missing {
-            self.note_readable(shard, indexes);
-        }
-    }
-
     pub(super) async fn check_whole_listing(
         &self,
         journal: &Arc<Journal>,

@@ -1,11 +1,11 @@
 //! Keeps what reads and audits have found until the object is back, and when each audit is due. Both survive a restart.
 //!
 //! ```text
-//! "unreadable/" ‖ shard uid   version 1 (1) ‖ log index (8) ‖ name of the object ‖ for a damaged one, a newline and the reason
+//! "unreadable/" ‖ shard uid   for each object: version 1 (1) ‖ log index (8) ‖ name ‖ if damaged, a newline and the reason ‖ 0 (1)
 //! "audit/" ‖ shard uid        version 1 (1) ‖ the time at which it is due, in milliseconds (8)
 //! ```
 //!
-//! A shard has one finding, which may hide others. So its end makes the audit of the shard due.
+//! A shard keeps one missing object, because the end of a finding makes its audit due. Listings show no damage, so it keeps more of those.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
@@ -35,6 +35,8 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// In each interval. One costs a listing, and for a damaged chunk its download.
 const RECHECKS_MAX: usize = 4;
+/// Of one shard. A read finds the others again.
+const FINDINGS_MAX: usize = 16;
 
 /// An entry that the bucket could not serve, and why.
 pub(super) type Finding = (u64, BucketError);
@@ -51,7 +53,7 @@ impl State {
     pub(super) fn recalled(store: &dyn Store) -> Self {
         let read = || {
             Ok::<_, StoreError>(Self {
-                unreadable: read_all(store, UNREADABLE_PREFIX, decode_finding)?,
+                unreadable: read_all(store, UNREADABLE_PREFIX, decode_findings)?,
                 audits: read_all(store, AUDIT_PREFIX, decode_time)?,
                 ..Self::default()
             })
@@ -100,8 +102,13 @@ impl State {
 impl Tier {
     pub(super) fn note_unreadable(&self, shard: ShardUid, index: u64, error: &BucketError) {
         let mut state = self.lock();
-        let earlier = state.unreadable.insert(shard, (index, error.clone()));
-        if earlier.is_none_or(|(_, earlier)| earlier != *error) {
+        let all = state.unreadable.entry(shard).or_default();
+        if all.iter().any(|it| it.1 == *error) {
+            return;
+        }
+        all.retain(|it| !(is_missing(error) && is_missing(&it.1)));
+        if all.len() < FINDINGS_MAX {
+            all.push((index, error.clone()));
             state.unsaved.insert(shard);
             drop(state);
             self.findings_changed.notify_one();
@@ -110,24 +117,41 @@ impl Tier {
     }
 
     pub(super) fn note_readable(&self, shard: ShardUid, indexes: Range<u64>) {
-        let mut state = self.lock();
-        if (state.unreadable.get(&shard)).is_some_and(|it| indexes.contains(&it.0)) {
-            state.unreadable.remove(&shard);
-            state.audits.insert(shard, OWED);
-            state.unsaved.insert(shard);
-            self.findings_changed.notify_one();
-        }
+        self.end_findings(shard, |it| indexes.contains(&it.0));
     }
 
-    /// Without those whose entries are known to have expired.
+    /// A listing shows that a missing object is back, but not that a damaged one is.
+    pub(super) fn note_listed(&self, shard: ShardUid, indexes: Range<u64>) {
+        self.end_findings(shard, |it| indexes.contains(&it.0) && is_missing(&it.1));
+    }
+
+    fn end_findings(&self, shard: ShardUid, is_over: impl Fn(&Finding) -> bool) {
+        let mut state = self.lock();
+        let all = state.unreadable.get_mut(&shard);
+        let Some(all) = all.filter(|all| all.iter().any(&is_over)) else {
+            return;
+        };
+        all.retain(|it| !is_over(it));
+        if all.is_empty() {
+            state.unreadable.remove(&shard);
+        }
+        state.audits.insert(shard, OWED);
+        state.unsaved.insert(shard);
+        self.findings_changed.notify_one();
+    }
+
+    /// The first of each shard, without those whose entries are known to have expired.
     pub(super) fn findings(&self, registry: &ShardRegistry) -> HashMap<ShardUid, Finding> {
-        let mut all = self.lock().unreadable.clone();
-        all.retain(|shard, (index, _)| {
-            let served = (registry.archives.get(*shard)).or_else(|| registry.get(*shard));
+        let all = self.lock().unreadable.clone();
+        let first = all.into_iter().filter_map(|(shard, findings)| {
+            let served = (registry.archives.get(shard)).or_else(|| registry.get(shard));
             let loaded = served.and_then(|it| it.journal().with(|state| state.cold));
-            loaded.is_none_or(|cold| cold.is_some_and(|it| it.start_index <= *index))
+            let is_needed = |(index, _): &Finding| {
+                loaded.is_none_or(|cold| cold.is_some_and(|it| it.start_index <= *index))
+            };
+            Some((shard, findings.into_iter().find(is_needed)?))
         });
-        all
+        first.collect()
     }
 
     /// Returns when [`Self::review_findings`] should not wait.
@@ -188,13 +212,14 @@ impl Tier {
 
     async fn recheck_finding(&self, journal: &Arc<Journal>) -> Result<(), TierError> {
         let shard = journal.shard();
-        let Some((index, error)) = self.lock().unreadable.get(&shard).cloned() else {
+        let first = (self.lock().unreadable.get(&shard)).and_then(|it| it.first().cloned());
+        let Some((index, error)) = first else {
             return Ok(());
         };
         let start = Boundary::of(journal).await?.map(|it| it.range.start_index);
         if start.is_none_or(|it| index < it) {
-            self.note_readable(shard, 0..u64::MAX);
-        } else if matches!(error, BucketError::Missing { .. }) {
+            self.note_readable(shard, 0..start.unwrap_or(u64::MAX));
+        } else if is_missing(&error) {
             self.check_listing(journal, index).await?;
         } else {
             let chunks = self.bucket.whole_chunks(shard, index, PAGE).await?;
@@ -212,7 +237,8 @@ impl Tier {
         let unsaved = {
             let mut state = self.lock();
             for shard in &state.unsaved {
-                let finding = state.unreadable.get(shard).map(encode_finding);
+                let finding = (state.unreadable.get(shard))
+                    .map(|it| it.iter().flat_map(encode_finding).collect());
                 let due_at = state.audits.get(shard).copied().map(encode_time);
                 for (prefix, value) in [(UNREADABLE_PREFIX, finding), (AUDIT_PREFIX, due_at)] {
                     let key = CatalogKey::Installation(format!("{prefix}{shard}")).encode();
@@ -240,6 +266,10 @@ impl ShardRegistry {
         let findings = self.tier()?.findings(self).into_values();
         findings.map(|(_, error)| error.to_string()).min()
     }
+}
+
+fn is_missing(error: &BucketError) -> bool {
+    matches!(error, BucketError::Missing { .. })
 }
 
 /// Ignores the values of another version. Blocks.
@@ -290,7 +320,18 @@ fn encode_finding((index, error): &Finding) -> Vec<u8> {
         }
         other => format!("with entry {index}\n{other}"),
     };
-    encode(*index, &text)
+    encode(*index, &(text.replace('\0', "") + "\0"))
+}
+
+fn decode_findings(mut bytes: &[u8]) -> Option<Vec<Finding>> {
+    const TEXT_START: usize = 9;
+    let mut all = Vec::new();
+    while all.is_empty() || !bytes.is_empty() {
+        let end = TEXT_START + bytes.get(TEXT_START..)?.iter().position(|it| *it == 0)?;
+        all.push(decode_finding(&bytes[..end])?);
+        bytes = &bytes[end + 1..];
+    }
+    Some(all)
 }
 
 fn decode_finding(bytes: &[u8]) -> Option<Finding> {

@@ -81,6 +81,33 @@ async fn the_damage_that_a_read_has_met_is_reported_after_a_restart_until_it_is_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_missing_chunk_that_comes_back_does_not_end_the_damage_of_another() {
+    let server = Server::tiered().await;
+    let (chunk, intact) = take(&server, 0);
+    let mut changed = intact.to_vec();
+    changed[20] ^= 1;
+    put_back(&server, (chunk, changed.into()));
+    let shard = server.shard();
+    let read = shard.read(ReadFrom::TrimHorizon, everything()).await;
+    assert!(read.is_err_and(|it| it.is_damage()));
+    let later = take(&server, 3);
+    server.world.pass_ms(DAY_MS);
+    work(&server).await;
+    let server = server.restarted().await;
+    assert_eq!(server.tier().lock().unreadable[&SHARD].len(), 2);
+    put_back(&server, later);
+    for _ in 0..2 {
+        work(&server).await;
+    }
+    assert!(reports(&server, "is damaged"));
+    put_back(&server, (chunk, intact));
+    for _ in 0..2 {
+        work(&server).await;
+    }
+    assert_eq!(server.problems(), "");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_audit_that_was_due_during_a_stop_runs_after_the_start() {
     let server = Server::tiered().await;
     work(&server).await;
@@ -146,16 +173,16 @@ fn the_stored_forms_are_stable_and_another_version_is_ignored() {
     for (error, golden) in [
         (
             BucketError::Missing { name },
-            &b"\x01\0\0\0\0\0\0\x01\x02a"[..],
+            &b"\x01\0\0\0\0\0\0\x01\x02a\0"[..],
         ),
         (
             BucketError::damaged("a", "b"),
-            b"\x01\0\0\0\0\0\0\x01\x02a\nb",
+            b"\x01\0\0\0\0\0\0\x01\x02a\nb\0",
         ),
     ] {
         let finding = (258, error);
         assert_eq!(encode_finding(&finding), golden);
-        assert_eq!(decode_finding(golden), Some(finding));
+        assert_eq!(decode_findings(&golden.repeat(2)), Some(vec![finding; 2]));
     }
     let (time, golden) = (Timestamp::from_millis(258), [1, 0, 0, 0, 0, 0, 0, 1, 2]);
     assert_eq!(encode_time(time), golden);

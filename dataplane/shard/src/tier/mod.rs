@@ -89,7 +89,8 @@ struct State {
     losses: HashMap<ShardUid, Evidence>,
     /// The shards that a round has rewound, with the leader's term. The newest restore point shows that only later.
     rewound: HashMap<ShardUid, Option<u64>>,
-    unreadable: HashMap<ShardUid, Finding>,
+    /// No list is empty.
+    unreadable: HashMap<ShardUid, Vec<Finding>>,
     /// When the next audit of a shard is due.
     audits: HashMap<ShardUid, Timestamp>,
     /// The shards whose finding or audit time the store lacks.

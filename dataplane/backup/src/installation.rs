@@ -48,6 +48,11 @@ pub trait Installation: Send + Sync {
         false
     }
 
+    /// Whether [`Resources::key_fingerprints`] is complete. Otherwise no process with keys has told them yet.
+    fn are_keys_known(&self) -> bool {
+        true
+    }
+
     /// Whether a person has given up the records that the backup has and the logs have lost.
     async fn is_loss_accepted(&self) -> bool {
         false

@@ -34,13 +34,14 @@ pub(crate) fn encrypted_streams<'a>(
 pub(crate) struct KeyCheck {
     /// The fingerprints that the last check had, and when the next one is due.
     last: Option<(Vec<String>, Instant)>,
+    /// Where the last check has met a problem. With the same keys, the next one continues there, because requests cost money.
+    stopped_at: Option<ShardUid>,
 }
 
 impl KeyCheck {
-    /// Without fingerprints, the keys of the installation are unknown.
     pub(crate) fn is_due(&self, known: &[String]) -> bool {
         let last = self.last.as_ref();
-        !known.is_empty() && last.is_none_or(|(keys, due)| keys != known || *due <= Instant::now())
+        last.is_none_or(|(keys, due)| keys != known || *due <= Instant::now())
     }
 
     /// Describes the first key that is not among `known`. Logs a failure.
@@ -50,7 +51,10 @@ impl KeyCheck {
         (point, catalog): (&Point, &Snapshot),
         known: Vec<String>,
     ) -> Result<Option<String>, BucketError> {
-        let found = missing_key(bucket, point, catalog, &known).await;
+        if self.last.as_ref().is_some_and(|(keys, _)| *keys != known) {
+            self.stopped_at = None;
+        }
+        let found = missing_key(bucket, point, catalog, &known, &mut self.stopped_at).await;
         if let Err(error) = &found {
             let error = with_causes(error);
             warn!(
@@ -72,28 +76,32 @@ async fn missing_key(
     point: &Point,
     catalog: &Snapshot,
     known: &[String],
+    place: &mut Option<ShardUid>,
 ) -> Result<Option<String>, BucketError> {
-    let streams: Vec<_> = encrypted_streams(point, catalog).collect();
-    for stream in streams {
+    let mut shards = Vec::new();
+    for stream in encrypted_streams(point, catalog) {
+        shards.extend(stream.shards.values().map(|shard| (stream, shard.uid)));
+    }
+    let passed = shards.iter().position(|it| Some(it.1) == *place);
+    for (stream, shard) in shards.split_off(passed.unwrap_or(0)) {
+        let Some(span) = point.shards.get(&shard) else {
+            continue;
+        };
+        *place = Some(shard);
         let horizon = trim_horizon(point.stopped_at(), stream.retention_hours);
-        for shard in stream.shards.values() {
-            let Some(span) = point.shards.get(&shard.uid) else {
-                continue;
-            };
-            let since = horizon.max(span.expired_before);
-            let keys = match keys_at_ends(bucket, shard.uid, span, since).await {
-                // The check for lost objects reports that, or a read.
-                Err(error) if error.is_damage() => continue,
-                keys => keys?,
-            };
-            if let Some(key) = keys.iter().find(|it| !known.contains(it)) {
-                let name = &stream.name;
-                return Ok(Some(format!(
-                    "the key file lacks the key {key} of records that the stream {name} has in the bucket"
-                )));
-            }
+        let keys = match keys_at_ends(bucket, shard, span, horizon.max(span.expired_before)).await {
+            // The check for lost objects reports that, or a read.
+            Err(error) if error.is_damage() => continue,
+            keys => keys?,
+        };
+        if let Some(key) = keys.iter().find(|it| !known.contains(it)) {
+            let name = &stream.name;
+            return Ok(Some(format!(
+                "the key file lacks the key {key} of records that the stream {name} has in the bucket"
+            )));
         }
     }
+    *place = None;
     Ok(None)
 }
 

@@ -69,8 +69,8 @@ pub struct Backup {
     progress: Mutex<Option<Progress>>,
     /// The last point of this process, with its catalog.
     newest: std::sync::Mutex<Option<(Arc<Point>, Arc<Snapshot>)>>,
-    /// Of the keys that the installation had in the last round.
-    key_fingerprints: std::sync::Mutex<Vec<String>>,
+    /// Of the keys that the installation had in the last round, if they were known.
+    key_fingerprints: std::sync::Mutex<Option<Vec<String>>>,
     findings: std::sync::Mutex<Findings>,
     /// The round before which the collector may have deleted tails.
     collected: AtomicU64,
@@ -403,9 +403,10 @@ impl Backup {
 
         let earlier = self.installation.snapshot();
         self.upload(&earlier, true, round, &mut spans).await;
+        let are_keys_known = self.installation.are_keys_known();
         let resources = self.installation.resources().await;
         let resources = resources.map_err(BackupError::Installation)?;
-        lock(&self.key_fingerprints).clone_from(&resources.key_fingerprints);
+        *lock(&self.key_fingerprints) = are_keys_known.then(|| resources.key_fingerprints.clone());
         let catalog = self.installation.snapshot();
         self.upload(&catalog, false, round, &mut spans).await;
 
@@ -580,7 +581,8 @@ impl Backup {
         while status.changed().await.is_ok() {
             let known = lock(&self.key_fingerprints).clone();
             let newest = lock(&self.newest).clone();
-            if let Some((point, catalog)) = newest.filter(|_| check.is_due(&known))
+            if let Some(known) = known.filter(|it| check.is_due(it))
+                && let Some((point, catalog)) = newest
                 && let Ok(missing) = check.run(&self.bucket, (&point, &catalog), known).await
             {
                 self.findings().missing_key = missing;

@@ -34,7 +34,8 @@ pub(super) struct ClusterInstallation {
 #[derive(Default)]
 pub(super) struct Observed {
     deleted: HashSet<StreamUid>,
-    pub(super) key_fingerprints: BTreeSet<String>,
+    /// `None` until a pod has answered.
+    pub(super) key_fingerprints: Option<BTreeSet<String>>,
     /// Why a pod has not found records in the bucket.
     pub(super) unreadable: Option<String>,
     /// The lowest of the times that have certainly come for the pods.
@@ -112,7 +113,13 @@ impl Installation for ClusterInstallation {
         let manifests = manifests::read(client, namespace, &streams).await;
         let mut resources = Resources {
             manifests: manifests.map_err(|it| with_causes(&it))?,
-            key_fingerprints: self.observed().key_fingerprints.iter().cloned().collect(),
+            key_fingerprints: self
+                .observed()
+                .key_fingerprints
+                .iter()
+                .flatten()
+                .cloned()
+                .collect(),
             ..Resources::default()
         };
         if self.has_recovery_key {
@@ -204,6 +211,10 @@ impl Installation for ClusterInstallation {
 
     fn earliest(&self, _own: Timestamp) -> Option<Timestamp> {
         self.observed().earliest
+    }
+
+    fn are_keys_known(&self) -> bool {
+        self.observed().key_fingerprints.is_some()
     }
 
     async fn is_loss_accepted(&self) -> bool {

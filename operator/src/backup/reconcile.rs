@@ -202,8 +202,10 @@ impl BackupController {
             let buckets = answers.iter().filter_map(|(_, it)| it.as_ref().ok());
             let fingerprints = buckets.flat_map(|it| it.key_fingerprints.iter().cloned());
             let fingerprints: BTreeSet<_> = fingerprints.collect();
-            if !fingerprints.is_empty() {
-                installation.observed().key_fingerprints = fingerprints;
+            // During a rollout, a silent pod may be the only one with keys.
+            let have_all_answered = !answers.is_empty() && answers.iter().all(|it| it.1.is_ok());
+            if !fingerprints.is_empty() || have_all_answered {
+                installation.observed().key_fingerprints = Some(fingerprints);
             }
             let times = answers
                 .iter()

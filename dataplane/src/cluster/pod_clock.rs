@@ -157,7 +157,8 @@ mod tests {
             (vec![&new], Duration::ZERO, created),
             (vec![], Duration::ZERO, created),
         ] {
-            let (clock, answers) = (new_volume(), Vec::from_iter(answers.into_iter().cloned()));
+            let (clock, answers): (_, Vec<_>) =
+                (new_volume(), answers.into_iter().cloned().collect());
             take_answers(&clock, &answers, created, waited);
             let range = earliest..earliest.plus(Duration::from_mins(1));
             assert!(range.contains(&clock.earliest()), "{answers:?}");

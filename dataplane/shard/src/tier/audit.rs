@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_bucket::{BucketError, CHUNKS_PAGE};
+use anabranch_bucket::CHUNKS_PAGE;
 use anabranch_domain::tiering::covered_end;
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_raft::Journal;

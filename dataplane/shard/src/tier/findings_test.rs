@@ -12,10 +12,10 @@ use crate::tier::tier_test::{Server, chunks_in};
 const DAY_MS: u64 = 86_400_000;
 
 async fn review(server: &Server, from: Option<ServedFrom>) {
-    let served = from.map(|it| (SHARD, it)).into_iter().collect();
+    let ranges = from.map(|it| (SHARD, it)).into_iter().collect();
     tokio::time::sleep(RECHECK_INTERVAL).await;
     let tier = server.tier();
-    tier.review_findings(&server.registry, Some(&served)).await;
+    tier.review_findings(&server.registry, Some(&ranges)).await;
     tier.review_findings(&server.registry, None).await;
 }
 

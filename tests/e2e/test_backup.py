@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import shutil
 import ssl
 import subprocess
 import time
@@ -234,6 +235,65 @@ def test_a_release_that_stays_returns_to_an_earlier_time_although_its_operator_i
     back.until("the pipe continues", lambda: b"after" in texts(kinesis, "copy"), 120)
     assert texts(kinesis, "copy") == [b"before", b"after"]
     run(back, FIRST_POINT, site.folder)
+
+
+def test_volumes_that_were_rolled_back_are_reported_until_their_loss_is_accepted(site: Site) -> None:
+    site.prepare("bucket-older")
+    older = site.install("bucket-older", site.values(backupInterval="2s"))
+    older.stream("orders", 1, pool="shared")
+    kinesis = older.kinesis()
+    kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"common")
+    run(older, FIRST_POINT, site.folder)
+    volumes = [site.cluster.state.directory / "volumes" / it["spec"]["volumeName"] for it in older.get("pvc")["items"]]
+
+    def while_stopped(action) -> None:
+        stop_operator(older)
+        older.kubectl("scale", "statefulset", "shared-shards", "--replicas=0")
+        older.kubectl("wait", "--for=delete", "--timeout=120s", "pod", "--selector=app.kubernetes.io/component=shard")
+        for volume in volumes:
+            action(volume, site.folder / volume.name)
+        older.kubectl("scale", "statefulset", "shared-shards", f"--replicas={len(volumes)}")
+        older.kubectl("scale", "deployment", "anabranch-operator", "--replicas=1")
+        older.until_the_operator_looked()
+
+    def copy(source: Path, target: Path) -> None:
+        shutil.rmtree(target, ignore_errors=True)
+        subprocess.run(["cp", "--archive", source, target], check=True)
+
+    def put(data: bytes) -> None:
+        older.kubectl("wait", "--for=condition=Ready", "--timeout=120s", "datastream/orders")
+        kinesis.put_record(StreamName="orders", PartitionKey="a", Data=data)
+
+    def data_lost() -> str:
+        return "{status} {message}".format(**older.condition("orders", "DataLost"))
+
+    def drill(name: str) -> list[bytes]:
+        key, data = older.access()[1:], site.folder / name
+        command = [binary(), "restore", BUCKET["url"], "--data-dir", data, "--recovery-key", site.folder / "recovery-key"]
+        done = subprocess.run([*command, "--read-only"], env=os.environ | site.minio.env(), capture_output=True, timeout=120)
+        assert done.returncode in (0, 3), done.stderr
+        flags = ("--object-store", BUCKET["url"], "--credentials", str(data / "credentials.yaml"))
+        with Server(*flags, data_dir=data, anonymous=False, env=site.minio.env()) as server:
+            return texts(k.client(server, access_key=key[0], secret_key=key[1]), "orders")
+
+    while_stopped(copy)
+    put(b"lost")
+    site.anabranch("backup", "now", BUCKET["url"])
+    while_stopped(lambda volume, saved: copy(saved, volume))
+    older.until("the rollback is reported", lambda: "split these shards" in data_lost(), 120)
+    kinesis.update_shard_count(StreamName="orders", TargetShardCount=2, ScalingType="UNIFORM_SCALING")
+    older.until("the loss outlasts the split", lambda: data_lost().startswith("True") and "split" not in data_lost(), 120)
+    put(b"later")
+    older.kubectl("delete", "pod", "--selector=app.kubernetes.io/component=operator")
+    older.until_the_operator_looked()
+    assert data_lost().startswith("True")
+    assert older.condition("orders", "BackupCurrent")["status"] == "False"
+    assert drill("kept") == [b"common", b"lost"]
+
+    older.kubectl("annotate", "configmap", "anabranch-backup", "anabranch.dev/accept-loss=true")
+    older.until("the loss is accepted", lambda: data_lost().startswith("False"), 120)
+    run(older, FIRST_POINT, site.folder)
+    assert drill("accepted") == [b"common", b"later"]
 
 
 def test_a_deleted_installation_returns_from_the_bucket(site: Site) -> None:

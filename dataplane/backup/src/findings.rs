@@ -1,9 +1,9 @@
 //! What checks and collections have found. The next round repairs what it can, and reports the rest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anabranch_domain::ShardUid;
 use anabranch_domain::backup::{BackupStatus, FullCheck};
+use anabranch_domain::{ShardUid, StreamUid};
 
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
@@ -15,6 +15,7 @@ pub(crate) struct Findings {
     pub check_error: Option<String>,
     pub collection_error: Option<String>,
     pub missing_key: Option<String>,
+    pub rolled_back: BTreeSet<StreamUid>,
 }
 
 impl Findings {
@@ -27,6 +28,7 @@ impl Findings {
             check_error: status.check_error.clone(),
             collection_error: status.collection_error.clone(),
             missing_key: status.missing_key.clone(),
+            rolled_back: status.rolled_back.clone(),
             ..Self::default()
         }
     }

@@ -206,6 +206,7 @@ impl Backup {
                 _ => {}
             }
             (status.loss, status.full_check) = (loss, findings.full_check);
+            status.rolled_back.clone_from(&findings.rolled_back);
             status.check_error.clone_from(&findings.check_error);
             status
                 .collection_error
@@ -414,6 +415,8 @@ impl Backup {
         if let Some(before) = (progress.catalog.as_ref()).filter(|it| !Arc::ptr_eq(it, &catalog)) {
             self.record_deletions(before, &catalog, round, time).await?;
         }
+        let rolled_back = spans.rolled_back(&catalog, &self.findings().rolled_back);
+        self.findings().rolled_back = rolled_back;
         let (shards, behind, reason) = spans.finish(&catalog);
         // Without an earlier span, a shard that is behind would be restored as empty. An older point is better than that.
         if let Some(reason) = &reason

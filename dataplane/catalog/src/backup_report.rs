@@ -91,12 +91,13 @@ impl BackupReport {
         }
         let status = &self.status;
         let age_max = point_age_max(Duration::from_secs(self.interval_seconds));
+        let may_be_current = !status.is_superseded && status.rolled_back.is_empty();
         match (
             self.age(now),
             &status.last_error,
             status.newest_complete_point,
         ) {
-            (Some(age), ..) if age <= age_max && !status.is_superseded => {
+            (Some(age), ..) if age <= age_max && may_be_current => {
                 match (status.check_problem(), status.full_check) {
                     (Some(cause), _) => {
                         BackupState::Unknown(format!("it is not checked for lost objects: {cause}"))
@@ -145,6 +146,15 @@ mod tests {
             ..BackupStatus::default()
         };
         BackupReport::new(status, Duration::from_secs(10))
+    }
+
+    #[test]
+    fn a_rollback_ends_the_current_state_at_once() {
+        let (mut report, now) = (report(HOUR, Some(HOUR)), Timestamp::from_secs(HOUR));
+        report.status.last_error = Some("lost".to_owned());
+        assert_eq!(report.state(now), BackupState::Current);
+        report.status.rolled_back = [anabranch_domain::StreamUid::from_bits(1)].into();
+        assert_eq!(report.state(now), BackupState::Behind("lost".to_owned()));
     }
 
     fn is_unknown(state: &BackupState, part: &str) -> bool {

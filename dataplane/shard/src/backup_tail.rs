@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use anabranch_backup::TailWriter;
-use anabranch_domain::backup::{BackedUp, Continuity, LOSS_NOT_ACCEPTED, TailReport, TailRequest};
+use anabranch_domain::backup::{
+    BackedUp, Continuity, LOG_BROKEN, LOSS_NOT_ACCEPTED, TailReport, TailRequest,
+};
 use anabranch_domain::tiering::{Rewind, ShardEnd};
 use anabranch_domain::with_causes;
 use anabranch_shard_api::ReadError;
@@ -16,8 +18,6 @@ const CONCURRENT_ENDS: usize = 256;
 const READ_BYTES: usize = 4 << 20;
 /// A shard with more outside of chunks is behind with them. Its history does not belong into tails.
 const SHARD_BYTES_MAX: usize = 128 << 20;
-const BROKEN: &str =
-    "its log has lost entries that the backup has, so the backup stays at the earlier state";
 
 /// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
 pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
@@ -83,7 +83,7 @@ async fn confirm(
         Continuity::Waits => return Err(LOSS_NOT_ACCEPTED.to_owned()),
         Continuity::Broken => {
             shard.note_lost_entries();
-            return Err(BROKEN.to_owned());
+            return Err(LOG_BROKEN.to_owned());
         }
     }
     if known.resend_from.is_some() || rewind.is_some() {

@@ -174,7 +174,7 @@ pub(super) async fn write_status(
         return Ok(());
     }
     let stream = streams.catalog.stream_of(name);
-    let mut health = observed_health(object, stream.as_deref(), pools, &report);
+    let mut health = observed_health(streams, object, stream.as_deref(), pools, &report);
     let (desired, no_pools) = (PlacementSpec::of(object), Conditions::new());
     let moving = stream.as_ref().and_then(|stream| {
         let voters = streams.catalog.reported_voters(&stream.name);
@@ -209,7 +209,7 @@ pub(super) async fn write_health(
         return Ok(());
     };
     let stream = catalog.stream_of(name);
-    let health = observed_health(&object, stream.as_deref(), pools, &report);
+    let health = observed_health(streams, &object, stream.as_deref(), pools, &report);
     let previous = object.status.as_ref();
     let previous = previous.map_or(&[][..], |status| &status.conditions);
     let now = Time::from_millis(SystemClock.now().as_millis())?;
@@ -226,6 +226,7 @@ pub(super) async fn write_health(
 }
 
 fn observed_health(
+    streams: &StreamController,
     object: &DataStream,
     stream: Option<&Stream>,
     pools: Option<&Conditions>,
@@ -234,6 +235,9 @@ fn observed_health(
     let factor = object.spec.replication.factor;
     let health = stream.map(|it| stream_health(it, factor, report));
     let mut health = health.unwrap_or_default();
+    let backup = streams.catalog.backup().zip(stream);
+    health.has_unaccepted_loss =
+        backup.is_some_and(|(backup, stream)| backup.status.rolled_back.contains(&stream.uid));
     let of_pool = pools.and_then(|all| all.get(&pool(object)));
     let problem = of_pool.and_then(|it| find(it, ConditionType::Degraded));
     health.pool_problem = problem

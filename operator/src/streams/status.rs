@@ -23,6 +23,8 @@ pub(super) struct ObservedHealth {
     pub(super) majority_lost: String,
     /// The same, if the bucket has entries that the log has lost.
     pub(super) rolled_back: String,
+    /// The backup has records that the stream has lost, also if their shards are closed by now.
+    pub(super) has_unaccepted_loss: bool,
     /// Pods that refuse puts because their disk is almost full.
     pub(super) low_disks: String,
     /// The shards with too few caught-up replicas, and why.
@@ -343,6 +345,10 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
             "the bucket has records of {rolled_back} that the volumes have lost: restore from the bucket, or split these shards and \
              accept the loss. See docs/runbooks/data-lost.md"
         ));
+    } else if health.has_unaccepted_loss {
+        let text = "the bucket has records that the volumes have lost, and gets no new ones: restore from the bucket, or accept \
+                    the loss. See docs/runbooks/data-lost.md";
+        texts.push(text.to_owned());
     }
     if texts.is_empty() {
         return ConditionUpdate::does_not_hold(
@@ -449,6 +455,16 @@ mod tests {
         let degraded = find(&conditions, ConditionType::Degraded).expect("a condition");
         assert_eq!(degraded.reason, Reason::ReplicasMissing);
         assert!(degraded.message.contains("has 2 of 3"));
+    }
+
+    #[test]
+    fn a_loss_is_reported_after_its_shards_are_closed() {
+        let health = ObservedHealth {
+            has_unaccepted_loss: true,
+            ..ObservedHealth::default()
+        };
+        let conditions = conditions_of(&Decision::None, &health);
+        assert!(holds(&conditions, ConditionType::DataLost));
     }
 
     #[test]

@@ -16,8 +16,8 @@ pub use claim::{Claim, InvalidClaim, Standing};
 pub use collect::{KeptPoints, first_kept};
 pub use coverage::Coverage;
 pub use point::{
-    BackedUp, Continuity, LOSS_NOT_ACCEPTED, Point, PointName, RoundSpans, TailReport, TailRequest,
-    deleted_shards,
+    BackedUp, Continuity, LOG_BROKEN, LOSS_NOT_ACCEPTED, Point, PointName, RoundSpans, TailReport,
+    TailRequest, deleted_shards,
 };
 pub use restore::{RestorePlan, StateReplay, plan_restore};
 pub use status::{AHEAD_MAX, BackupStatus, FullCheck, point_age_max};

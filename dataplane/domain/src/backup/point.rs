@@ -72,6 +72,10 @@ impl BackedUp {
 pub const LOSS_NOT_ACCEPTED: &str = "its log has lost records that the backup has, so the backup stays at the earlier state: \
     restore from the bucket, or accept the loss. See docs/runbooks/data-lost.md";
 
+/// Why a shard is [broken](Continuity::Broken).
+pub const LOG_BROKEN: &str =
+    "its log has lost entries that the backup has, so the backup stays at the earlier state";
+
 fn has_same_last_record(one: &ShardEnd, other: &ShardEnd) -> bool {
     (one.next_ordinal, one.last_arrival) == (other.next_ordinal, other.last_arrival)
 }
@@ -191,6 +195,33 @@ impl RoundSpans {
         }
     }
 
+    /// The streams that have lost records of the backup. One of `before` stays while a leader fails to answer for it.
+    pub fn rolled_back(
+        &self,
+        catalog: &Snapshot,
+        before: &BTreeSet<StreamUid>,
+    ) -> BTreeSet<StreamUid> {
+        let has_loss = |stream: &Stream, shard: &Shard| match self.reported.get(&shard.uid) {
+            Some(Ok(_)) => false,
+            // In a cluster, the error has the answers of all replicas.
+            Some(Err(error)) => {
+                before.contains(&stream.uid)
+                    || error.contains(LOG_BROKEN)
+                    || error.contains(LOSS_NOT_ACCEPTED)
+            }
+            None => self.has_archived_loss(shard),
+        };
+        let streams = backed_up_streams(catalog);
+        let with_loss = streams.filter(|it| it.shards.values().any(|shard| has_loss(it, shard)));
+        with_loss.map(|it| it.uid).collect()
+    }
+
+    /// A log that was rolled back to its cold range is archived without an upload, which would have shown the loss.
+    fn has_archived_loss(&self, shard: &Shard) -> bool {
+        let ends = shard.archive.zip(self.previous.get(&shard.uid));
+        !self.is_loss_accepted && ends.is_some_and(|(it, span)| it.next_ordinal < span.next_ordinal)
+    }
+
     /// The spans of all shards of `catalog`, those that are behind, and the reason for the first of them.
     pub fn finish(
         self,
@@ -209,10 +240,8 @@ impl RoundSpans {
                 // Once a shard is in a point, its parents are complete.
                 let follows_gap =
                     previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
-                // A log that was rolled back to its cold range is archived without an upload, which would have shown the loss.
-                let has_lost = |it: Archive| it.next_ordinal < previous.next_ordinal;
-                let loss = (shard.archive.is_some_and(has_lost) && !self.is_loss_accepted)
-                    .then(|| Err(LOSS_NOT_ACCEPTED.to_owned()));
+                let loss =
+                    (self.has_archived_loss(shard)).then(|| Err(LOSS_NOT_ACCEPTED.to_owned()));
                 let span = match self.reported.get(&shard.uid).or(loss.as_ref()) {
                     None => match &shard.archive {
                         Some(archive) => archived_span(*archive, &previous),

@@ -1,10 +1,11 @@
 //! What the process that writes restore points has observed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Timestamp;
+use crate::{StreamUid, Timestamp};
 
 /// The time of a point may be so far ahead of the reader's clock.
 pub const AHEAD_MAX: Duration = Duration::from_mins(1);
@@ -42,6 +43,9 @@ pub struct BackupStatus {
     pub unsaved_secrets: Option<String>,
     /// Which key of records in the bucket the installation lacks.
     pub missing_key: Option<String>,
+    /// The streams whose logs have lost records that the backup has, until that loss is accepted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub rolled_back: BTreeSet<StreamUid>,
 }
 
 /// The last search for lost objects that covered all shards.

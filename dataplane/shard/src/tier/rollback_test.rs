@@ -9,7 +9,7 @@ use anabranch_backup::{
     Backup, BackupError, BackupOptions, Claim, Installation, Resources, Survey, restore,
 };
 use anabranch_bucket::{Faults, MemoryBackend, build_chunk};
-use anabranch_domain::backup::{RoundSpans, TailReport, TailRequest};
+use anabranch_domain::backup::{BackupStatus, RoundSpans, TailReport, TailRequest};
 use anabranch_domain::catalog::{
     Account, Change, CreateStream, Shard, Snapshot, Stream, StreamBecameActive, StreamMode, Tags,
 };
@@ -134,6 +134,18 @@ impl Site {
 
     /// A round of a new operator. Returns its time, or why it has no complete point.
     async fn point_of(self: &Arc<Self>, claim: Claim) -> Result<Timestamp, BackupError> {
+        let backup = self.operator(claim);
+        backup.now().await.map(|()| self.0.world.clock.now())
+    }
+
+    /// The status after a round of an operator that follows one with `status`.
+    async fn status_after(self: &Arc<Self>, status: &BackupStatus) -> BackupStatus {
+        let backup = self.operator(Claim::first(1)).after(status);
+        let _ = backup.now().await;
+        backup.status().borrow().clone()
+    }
+
+    fn operator(self: &Arc<Self>, claim: Claim) -> Backup {
         self.0.world.pass_ms(1_000);
         let options = BackupOptions {
             interval: Duration::from_secs(10),
@@ -142,8 +154,7 @@ impl Site {
             name: String::new(),
         };
         let (bucket, clock) = (self.0.tier().bucket().clone(), self.0.world.clock.clone());
-        let backup = Backup::new(bucket, claim, self.clone(), options, clock);
-        backup.now().await.map(|()| self.0.world.clock.now())
+        Backup::new(bucket, claim, self.clone(), options, clock)
     }
 
     async fn restarted(self: Arc<Self>) -> Arc<Self> {
@@ -295,6 +306,25 @@ async fn after_an_accepted_loss_the_backup_continues_and_no_point_mixes_two_hist
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_status_has_a_loss_through_a_reshard_an_outage_and_restarts_until_it_is_accepted() {
+    let fork = Fork::new().await;
+    fork.go_on(false).await;
+    let streams = [SHARD, STATE].map(|it| StreamUid::from_bits(it.to_bits()));
+    let (old, mut status) = (fork.old, BackupStatus::default());
+    for step in ["open", "closed", "outage", "back"] {
+        match step {
+            "closed" => old.close().await,
+            "outage" => old.0.backend.set_faults(DOWN),
+            _ => old.0.backend.set_faults(Faults::default()),
+        }
+        status = old.status_after(&status).await;
+        assert_eq!(status.rolled_back, streams.into(), "{step}");
+    }
+    old.accept_loss();
+    assert!(old.status_after(&status).await.rolled_back.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn lost_checkpoints_stay_in_the_backup_although_no_other_shard_is_behind() {
     let fork = Fork::new().await;
     let appended = fork.lost.shard(STATE).append(records(&["lost"])).await;
@@ -343,6 +373,7 @@ async fn an_archive_with_fewer_records_than_the_backup_waits_until_the_loss_is_a
     let (kept, behind, _) = spans.clone().finish(&catalog);
     assert_eq!(kept[&SHARD].end_index, found.point.shards[&SHARD].end_index);
     assert_eq!(behind, [SHARD].into());
+    assert_eq!(spans.rolled_back(&catalog, &[].into()).len(), 1);
     spans.accept_loss();
     let (adopted, behind, _) = spans.finish(&catalog);
     assert_eq!(adopted[&SHARD].next_ordinal, COMMON as u64);

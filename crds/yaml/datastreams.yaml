@@ -1096,7 +1096,7 @@ spec:
                 description: Recent uses of API actions that have a daily limit.
                 properties:
                   encryptionStarts:
-                    description: Calls of `StartStreamEncryption`.
+                    description: Calls of `StartStreamEncryption`, and additions of `spec.encryption`. The last one stays.
                     items:
                       format: date-time
                       maxLength: 64
@@ -1104,7 +1104,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   encryptionStops:
-                    description: Calls of `StopStreamEncryption`.
+                    description: Calls of `StopStreamEncryption`, and removals of `spec.encryption`. The last one stays.
                     items:
                       format: date-time
                       maxLength: 64

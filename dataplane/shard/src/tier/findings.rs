@@ -108,7 +108,9 @@ impl Tier {
         }
         all.retain(|it| !(is_missing(error) && is_missing(&it.1)));
         if all.len() < FINDINGS_MAX {
-            all.push((index, error.clone()));
+            // The status has the first, and an earlier finding about the same entry may be outdated.
+            let same = all.iter().position(|it| it.0 == index);
+            all.insert(same.unwrap_or(all.len()), (index, error.clone()));
             state.unsaved.insert(shard);
             drop(state);
             self.findings_changed.notify_one();

@@ -28,6 +28,8 @@ def test_a_leader_with_a_wrong_clock_uses_the_time_of_the_other_two(tmp_path, er
         first = pods.all[0]
         first.env = first.env | wrong.environment()
         for pod in pods.all:
+            # Without a catalog, a new volume gets no clock history, and never takes an arrival time back.
+            pod.env = pod.env | {"ANABRANCH_TRUST_CLOCK": "true"}
             pod.start()
         members = [pod.replica() for pod in pods.all]
         for pod in pods.all:

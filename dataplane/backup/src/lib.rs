@@ -37,6 +37,7 @@ mod rewinds;
 mod rounds;
 mod secrets;
 mod survey;
+mod tail_reads;
 mod tail_watch;
 mod tails;
 mod verify;

@@ -164,6 +164,41 @@ impl Site {
 }
 
 #[tokio::test]
+async fn a_restore_reads_only_those_blocks_of_tails_that_no_chunk_has() {
+    let mut site = Site::new();
+    let (slow, busy) = (site.shard, ShardUid::from_bits(5));
+    let mut random = Rng::with_seed(1);
+    let large: Vec<_> = (0..300_000).map(|_| random.u8(..)).collect();
+    site.append(4);
+    site.round().await;
+    site.quiet.1.lock().unwrap().append(busy, &large);
+    let (log, other) = (
+        site.quiet.log(slow, |it| it.clone()),
+        site.quiet.log(busy, |it| it.entries[0].clone()),
+    );
+    let mut builder = anabranch_bucket::ObjectBuilder::default();
+    for (index, entry) in (0..).zip(&log.entries) {
+        if index == 2 {
+            builder.push(&other, None);
+        }
+        builder.push(entry, log.checksum_before(index));
+    }
+    let mut tail = builder.finish().to_vec();
+    tail[150_000] ^= 1;
+    let name = site.names("tails/").pop().unwrap();
+    site.backend.insert(&name, tail.into());
+    assert_eq!(site.restored(None).await.unwrap(), log.entries);
+
+    let found = restore::find(&site.bucket, None, None).await.unwrap();
+    let survey = Survey::of(&site.bucket, &found.point).await.unwrap();
+    assert!(matches!(survey.loads[..], [1..1_000]), "{:?}", survey.loads);
+    let damage = restore::rehearse(&site.bucket, &found, &survey, &|_| ()).await;
+    assert!(damage.unwrap().is_empty());
+    let verified = restore::verify(&site.bucket, &found, &|_| ()).await;
+    assert!(verified.is_err_and(|it| it.is_loss()));
+}
+
+#[tokio::test]
 async fn a_running_installation_notices_a_successor_whose_claim_is_lost() {
     let mut site = Site::new();
     site.round().await;

@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use anabranch_bucket::{Bucket, Listed, build_chunk, decode_object};
+use anabranch_bucket::{Bucket, build_chunk};
 use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::ShardEnd;
 use anabranch_domain::{ShardUid, StreamName, Timestamp};
 use anabranch_store::entry::{Entry, HEADER_LEN};
-use futures_util::future::join_all;
 use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
 
@@ -19,15 +18,15 @@ pub use crate::holds::{held_point, hold};
 use crate::key_check::encrypted_streams;
 use crate::objects::{self, CatalogObject};
 use crate::secrets::unsaved_secrets;
+use crate::tail_reads::needed_entries;
 pub use crate::verify::{rehearse, verify};
-use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, RecoveryKey, Secrets, Survey};
+use crate::{BackupError, CONCURRENT_REQUESTS, RecoveryKey, Secrets, Survey};
 
 /// A new chunk takes no more entries at this size.
 const CHUNK_BYTES: usize = 8 << 20;
-/// At this size of all unfinished chunks, they are uploaded.
+/// At this size of all unfinished chunks, the largest are uploaded. Uploading all would take twice as many requests.
 const PENDING_BYTES_MAX: usize = 128 << 20;
-/// Small tails are downloaded together, up to this size.
-const BATCH_BYTES: u64 = 8 << 20;
+const PENDING_BYTES_KEPT: usize = PENDING_BYTES_MAX / 8 * 7;
 /// The shards that the description of a partial point names.
 const NAMED_MAX: usize = 5;
 
@@ -176,16 +175,7 @@ pub async fn tails_to_chunks(
     survey.check_history()?;
     let (mut covered, mut damage) = (survey.chunked.clone(), Vec::new());
     let mut chunks = NewChunks::default();
-    let mut downloads = Vec::new();
-    for batch in batches(&survey.tails) {
-        downloads.push(async move {
-            let entries = join_all(batch.iter().map(|tail| download(bucket, &tail.name))).await;
-            stream::iter(batch.iter().zip(entries))
-        });
-    }
-    let mut downloads = stream::iter(downloads)
-        .buffered(CONCURRENT_TRANSFERS)
-        .flatten();
+    let mut downloads = needed_entries(bucket, point, survey);
     while let Some((tail, entries)) = downloads.next().await {
         progress(tail.bytes);
         let unused = survey.unused.get(&tail.name);
@@ -211,31 +201,12 @@ pub async fn tails_to_chunks(
             }
         }
         if chunks.bytes >= PENDING_BYTES_MAX {
-            std::mem::take(&mut chunks).upload(bucket).await?;
+            let largest = chunks.take_largest(PENDING_BYTES_KEPT);
+            largest.upload(bucket).await?;
         }
     }
     chunks.upload(bucket).await?;
     Ok(damage)
-}
-
-pub(crate) fn batches(tails: &[Listed]) -> Vec<&[Listed]> {
-    let (mut batches, mut start, mut bytes) = (Vec::new(), 0, 0);
-    for (at, tail) in tails.iter().enumerate() {
-        bytes += tail.bytes;
-        if bytes >= BATCH_BYTES
-            || at - start + 1 == CONCURRENT_REQUESTS / 2
-            || at + 1 == tails.len()
-        {
-            batches.push(&tails[start..=at]);
-            (start, bytes) = (at + 1, 0);
-        }
-    }
-    batches
-}
-
-pub(crate) async fn download(bucket: &Bucket, name: &str) -> Result<Vec<Entry>, BackupError> {
-    let (bytes, name) = (bucket.get(name).await?, name.to_owned());
-    Ok(bucket.compute(move || decode_object(&name, &bytes)).await?)
 }
 
 /// Runs of consecutive entries, each with its size.
@@ -260,6 +231,21 @@ impl NewChunks {
             }
             _ => runs.push((vec![entry], bytes)),
         }
+    }
+
+    /// Takes whole shards, until at most `kept` bytes are left.
+    fn take_largest(&mut self, kept: usize) -> Self {
+        let size = |runs: &[(Vec<Entry>, usize)]| runs.iter().map(|it| it.1).sum::<usize>();
+        let mut sizes: Vec<_> = self.runs.iter().map(|it| (size(it.1), *it.0)).collect();
+        sizes.sort_unstable();
+        let mut taken = Self::default();
+        while self.bytes > kept
+            && let Some((bytes, shard)) = sizes.pop()
+        {
+            taken.runs.extend(self.runs.remove_entry(&shard));
+            (self.bytes, taken.bytes) = (self.bytes - bytes, taken.bytes + bytes);
+        }
+        taken
     }
 
     async fn upload(self, bucket: &Bucket) -> Result<(), BackupError> {
@@ -296,4 +282,24 @@ pub fn chunk_entries<'a>(
         entries.retain(|entry| (next..end).contains(&entry.key().index));
         Ok(Some((entries, chunk.end_index)))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shards_with_the_most_bytes_are_uploaded_first_with_all_their_runs() {
+        let shard = ShardUid::from_bits;
+        let mut chunks = NewChunks::default();
+        for (uid, sizes) in [(1, &[5][..]), (2, &[4, 4]), (3, &[2]), (4, &[6])] {
+            let runs = sizes.iter().map(|it| (Vec::new(), *it));
+            chunks.runs.insert(shard(uid), runs.collect());
+            chunks.bytes += sizes.iter().sum::<usize>();
+        }
+        let taken = chunks.take_largest(7);
+        assert!(taken.runs.into_keys().eq([2, 4].map(shard)));
+        assert!(chunks.runs.into_keys().eq([1, 3].map(shard)));
+        assert_eq!((taken.bytes, chunks.bytes), (14, 7));
+    }
 }

@@ -10,6 +10,8 @@ use anabranch_bucket::{Block, Bucket, BucketError, Listed};
 use anabranch_domain::backup::Coverage;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 
+use crate::tail_reads::is_needed;
+
 /// A block of the tail with a position in the survey's list.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Piece {
@@ -74,16 +76,14 @@ impl<'a> Chain<'a> {
         fits && !self.is_complete()
     }
 
+    pub(crate) fn needs(&self, block: &Block) -> bool {
+        is_needed(block, self.span, &self.chunked)
+    }
+
     /// Takes a block. Later rounds must come first. Returns the tails that have joined the chain.
     pub(crate) fn offer(&mut self, piece: Piece) -> Vec<usize> {
-        let Block {
-            first_index,
-            end_index,
-            ..
-        } = piece.block;
-        let part = first_index.max(self.span.start_index)..end_index.min(self.span.end_index);
         let mut joined = Vec::new();
-        if self.chunked.first_gap(part).is_none() {
+        if !self.needs(&piece.block) {
             return joined;
         }
         let mut next = self.fits(&piece).then_some(self.spare.len());

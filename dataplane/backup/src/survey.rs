@@ -16,7 +16,7 @@ pub(crate) use crate::chunk_listing::Depth;
 use crate::chunk_listing::{self, ListedChunks};
 use crate::objects::{PAGE_NAMES, list_tails, round_of};
 use crate::rewinds::{Chain, Piece};
-use crate::{BackupError, CONCURRENT_REQUESTS};
+use crate::{BackupError, CONCURRENT_REQUESTS, tail_reads};
 
 /// So many reads cost as much as one listing.
 const READS_PER_LISTING: u64 = 12;
@@ -55,6 +55,8 @@ pub struct Survey {
     pub(crate) chunked: BTreeMap<ShardUid, Coverage>,
     /// The tails with those others, the oldest first.
     pub tails: Vec<Listed>,
+    /// The [load](tail_reads::load) of each.
+    pub(crate) loads: Vec<u64>,
     /// The first gap of each shard that has one.
     pub gaps: Vec<Gap>,
     /// Why tails that may fill the gaps are unusable.
@@ -130,6 +132,7 @@ impl Survey {
             open: survey.chunked.keys().copied().collect(),
             chains,
             tails: Vec::new(),
+            loads: Vec::new(),
             used: BTreeSet::new(),
         };
         let (mut end, mut rounds) = (point.name.round + 1, FIRST_ROUNDS);
@@ -183,11 +186,8 @@ impl Survey {
             let gap = chain.gap().map(|indexes| Gap { shard, indexes });
             self.gaps.extend(gap);
         }
-        self.tails = used
-            .iter()
-            .rev()
-            .map(|it| search.tails[*it].clone())
-            .collect();
+        let with_load = |it: &usize| (search.tails[*it].clone(), search.loads[*it]);
+        (self.tails, self.loads) = used.iter().rev().map(with_load).unzip();
     }
 
     async fn check_last_chunks(
@@ -268,6 +268,7 @@ struct Search<'a> {
     open: BTreeSet<ShardUid>,
     /// The newest first.
     tails: Vec<Listed>,
+    loads: Vec<u64>,
     /// Positions in `tails`.
     used: BTreeSet<usize>,
 }
@@ -277,6 +278,13 @@ impl Search<'_> {
         let round = round_of(&listed.name).map_or(0, |(_, round)| round);
         let tail = self.tails.len();
         self.tails.push(listed.clone());
+        let is_needed = |it: &&Block| {
+            self.chains
+                .get(&it.shard)
+                .is_some_and(|chain| chain.needs(it))
+        };
+        let needed: Vec<_> = blocks.iter().filter(is_needed).copied().collect();
+        self.loads.push(tail_reads::load(listed, &needed));
         for &block in blocks.iter().rev() {
             if let Some(chain) = self.chains.get_mut(&block.shard) {
                 self.used.extend(chain.offer(Piece { tail, round, block }));

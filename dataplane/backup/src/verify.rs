@@ -1,12 +1,14 @@
 //! Downloads objects only to check them. Nothing else notices changed bytes in records before they are needed.
 
-use anabranch_bucket::{Bucket, CHUNKS_PAGE, Listed};
+use anabranch_bucket::{Bucket, CHUNKS_PAGE, Listed, decode_object};
 use anabranch_domain::ShardUid;
 use anabranch_domain::tiering::ShardEnd;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::StreamExt as _;
+use futures_util::future::try_join_all;
 
-use crate::restore::{Found, Progress, batches, download};
+use crate::restore::{Found, Progress};
 use crate::survey::Depth;
+use crate::tail_reads::{batches, needed_entries};
 use crate::{BackupError, CONCURRENT_TRANSFERS, Survey};
 
 /// Checks all objects that have entries of `found`. Returns their number.
@@ -17,8 +19,10 @@ pub async fn verify(
 ) -> Result<usize, BackupError> {
     let survey = Survey::with_depth(bucket, &found.point, Depth::All).await?;
     survey.check(&found.snapshot)?;
-    let damage = damaged_tails(bucket, &survey.tails, progress).await?;
-    damage.into_iter().next().map_or(Ok(()), Err)?;
+    for tails in batches(&survey.tails, survey.tails.iter().map(|it| it.bytes)) {
+        try_join_all(tails.iter().map(|tail| verify_tail(bucket, tail))).await?;
+        progress(tails.iter().map(|tail| tail.bytes).sum());
+    }
     let mut count = survey.tails.len();
     for (shard, span) in &found.point.shards {
         count += verify_chunks(bucket, *shard, span, progress).await?;
@@ -26,14 +30,18 @@ pub async fn verify(
     Ok(count)
 }
 
-/// Checks what a restore downloads: the tails, and the chunks of internal shards. Returns why objects are unusable.
+/// Checks what a restore downloads: blocks of tails, and the chunks of internal shards. Returns why objects are unusable.
 pub async fn rehearse(
     bucket: &Bucket,
     found: &Found,
     survey: &Survey,
     progress: Progress<'_>,
 ) -> Result<Vec<BackupError>, BackupError> {
-    let mut damage = damaged_tails(bucket, &survey.tails, progress).await?;
+    let (mut damage, mut tails) = (Vec::new(), needed_entries(bucket, &found.point, survey));
+    while let Some((tail, entries)) = tails.next().await {
+        damage.extend(loss_in(entries)?);
+        progress(tail.bytes);
+    }
     let streams = found.snapshot.streams.values();
     let internal = streams.filter(|it| it.name.is_internal());
     for shard in internal.flat_map(|it| it.shards.values()) {
@@ -52,19 +60,10 @@ fn loss_in<T>(result: Result<T, BackupError>) -> Result<Option<BackupError>, Bac
     }
 }
 
-async fn damaged_tails(
-    bucket: &Bucket,
-    tails: &[Listed],
-    progress: Progress<'_>,
-) -> Result<Vec<BackupError>, BackupError> {
-    let mut damage = Vec::new();
-    for tails in batches(tails) {
-        for entries in join_all(tails.iter().map(|tail| download(bucket, &tail.name))).await {
-            damage.extend(loss_in(entries)?);
-        }
-        progress(tails.iter().map(|tail| tail.bytes).sum());
-    }
-    Ok(damage)
+async fn verify_tail(bucket: &Bucket, tail: &Listed) -> Result<(), BackupError> {
+    let (bytes, name) = (bucket.get(&tail.name).await?, tail.name.clone());
+    let decoding = bucket.compute(move || decode_object(&name, &bytes).map(drop));
+    Ok(decoding.await?)
 }
 
 /// Returns their number. Holds the names of one listing, because a year of a full shard has millions.

@@ -95,11 +95,21 @@ impl Block {
 
     /// Like [`Self::decode`], with the bytes of the whole object.
     pub fn decode_in(&self, name: &str, object: &Bytes) -> Result<BlockEntries, BucketError> {
-        let Range { start, end } = self.range();
-        let range = usize::try_from(start).ok().zip(usize::try_from(end).ok());
-        let range = range.filter(|(_, end)| *end <= object.len());
+        self.decode_in_part(name, object, 0)
+    }
+
+    /// Like [`Self::decode`], with bytes of the object from `offset` on.
+    pub fn decode_in_part(
+        &self,
+        name: &str,
+        part: &Bytes,
+        offset: u64,
+    ) -> Result<BlockEntries, BucketError> {
+        let in_part = |at: u64| usize::try_from(at.checked_sub(offset)?).ok();
+        let range = in_part(self.range().start).zip(in_part(self.range().end));
+        let range = range.filter(|(_, end)| *end <= part.len());
         let (start, end) = range.ok_or_else(|| BucketError::damaged(name, "it is too short"))?;
-        self.decode(name, &object.slice(start..end))
+        self.decode(name, &part.slice(start..end))
     }
 
     fn put_row(&self, bytes: &mut Vec<u8>) {

@@ -28,10 +28,15 @@ pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequ
     let confirmations: Vec<_> = (request.shards.iter())
         .map(|known| async move { (known, confirm(registry, known, request.round).await) })
         .collect();
-    let confirmed: Vec<_> = stream::iter(confirmations)
+    let mut confirmed: Vec<_> = stream::iter(confirmations)
         .buffered(CONCURRENT_ENDS)
         .collect()
         .await;
+    // A restore needs hours of tails for slow shards. Side by side, their blocks take one request.
+    confirmed.sort_by_key(|(known, confirmed)| {
+        let next_ordinal = confirmed.as_ref().map_or(0, |(.., end)| end.next_ordinal);
+        next_ordinal.saturating_sub(known.span.next_ordinal)
+    });
     let mut writer = TailWriter::new(tier.bucket(), request, pod);
     let mut report = TailReport::new();
     for (known, confirmed) in confirmed {

@@ -191,7 +191,11 @@ async fn a_restore_reads_only_those_blocks_of_tails_that_no_chunk_has() {
 
     let found = restore::find(&site.bucket, None, None).await.unwrap();
     let survey = Survey::of(&site.bucket, &found.point).await.unwrap();
-    assert!(matches!(survey.loads[..], [1..1_000]), "{:?}", survey.loads);
+    assert!(
+        matches!(survey.tail_memory[..], [1..1_000]),
+        "{:?}",
+        survey.tail_memory
+    );
     let damage = restore::rehearse(&site.bucket, &found, &survey, &|_| ()).await;
     assert!(damage.unwrap().is_empty());
     let verified = restore::verify(&site.bucket, &found, &|_| ()).await;

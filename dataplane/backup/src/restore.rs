@@ -24,7 +24,7 @@ use crate::{BackupError, CONCURRENT_REQUESTS, RecoveryKey, Secrets, Survey};
 
 /// A new chunk takes no more entries at this size.
 const CHUNK_BYTES: usize = 8 << 20;
-/// At this size of all unfinished chunks, the largest are uploaded. Uploading all would take twice as many requests.
+/// At this size of all unfinished chunks, the largest are uploaded. Uploading all would make more and smaller chunks.
 const PENDING_BYTES_MAX: usize = 128 << 20;
 const PENDING_BYTES_KEPT: usize = PENDING_BYTES_MAX / 8 * 7;
 /// The shards that the description of a partial point names.

@@ -55,8 +55,8 @@ pub struct Survey {
     pub(crate) chunked: BTreeMap<ShardUid, Coverage>,
     /// The tails with those others, the oldest first.
     pub tails: Vec<Listed>,
-    /// The [load](tail_reads::load) of each.
-    pub(crate) loads: Vec<u64>,
+    /// The [bytes of memory](tail_reads::memory_bytes) that the download of each takes.
+    pub(crate) tail_memory: Vec<u64>,
     /// The first gap of each shard that has one.
     pub gaps: Vec<Gap>,
     /// Why tails that may fill the gaps are unusable.
@@ -132,7 +132,7 @@ impl Survey {
             open: survey.chunked.keys().copied().collect(),
             chains,
             tails: Vec::new(),
-            loads: Vec::new(),
+            tail_memory: Vec::new(),
             used: BTreeSet::new(),
         };
         let (mut end, mut rounds) = (point.name.round + 1, FIRST_ROUNDS);
@@ -186,8 +186,8 @@ impl Survey {
             let gap = chain.gap().map(|indexes| Gap { shard, indexes });
             self.gaps.extend(gap);
         }
-        let with_load = |it: &usize| (search.tails[*it].clone(), search.loads[*it]);
-        (self.tails, self.loads) = used.iter().rev().map(with_load).unzip();
+        let with_memory = |it: &usize| (search.tails[*it].clone(), search.tail_memory[*it]);
+        (self.tails, self.tail_memory) = used.iter().rev().map(with_memory).unzip();
     }
 
     async fn check_last_chunks(
@@ -268,7 +268,7 @@ struct Search<'a> {
     open: BTreeSet<ShardUid>,
     /// The newest first.
     tails: Vec<Listed>,
-    loads: Vec<u64>,
+    tail_memory: Vec<u64>,
     /// Positions in `tails`.
     used: BTreeSet<usize>,
 }
@@ -284,7 +284,8 @@ impl Search<'_> {
                 .is_some_and(|chain| chain.needs(it))
         };
         let needed: Vec<_> = blocks.iter().filter(is_needed).copied().collect();
-        self.loads.push(tail_reads::load(listed, &needed));
+        self.tail_memory
+            .push(tail_reads::memory_bytes(listed, &needed));
         for &block in blocks.iter().rev() {
             if let Some(chain) = self.chains.get_mut(&block.shard) {
                 self.used.extend(chain.offer(Piece { tail, round, block }));

@@ -1,4 +1,4 @@
-//! Downloads the blocks of tails that a point needs. A slow shard needs tails of hours, most of whose bytes are in chunks by now.
+//! Downloads the blocks of tails that a point needs. A slow shard needs hours of tails, whose other blocks are mostly in chunks.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use futures_util::stream::{self, Stream, StreamExt as _};
 
 use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, Survey};
 
-/// Fewer bytes are downloaded sooner than another request is answered.
+/// It is faster to download a smaller gap than to skip it with another request.
 const SKIPPED_BYTES_MIN: u64 = 256 << 10;
 /// Tails are downloaded together, up to this much memory.
 const BATCH_BYTES: u64 = 8 << 20;
@@ -24,7 +24,7 @@ pub(crate) fn is_needed(block: &Block, span: &ShardEnd, chunked: &Coverage) -> b
 }
 
 /// The bytes of memory that the download of `needed` takes.
-pub(crate) fn load(tail: &Listed, needed: &[Block]) -> u64 {
+pub(crate) fn memory_bytes(tail: &Listed, needed: &[Block]) -> u64 {
     let stored = match tail.bytes {
         bytes @ ..=SKIPPED_BYTES_MIN => bytes,
         _ => runs(needed).iter().map(|it| it.0.end - it.0.start).sum(),
@@ -43,7 +43,7 @@ pub(crate) fn needed_entries<'a>(
         known.is_some_and(|(span, chunked)| is_needed(block, span, chunked))
     };
     let mut downloads = Vec::new();
-    for batch in batches(&survey.tails, survey.loads.iter().copied()) {
+    for batch in batches(&survey.tails, survey.tail_memory.iter().copied()) {
         downloads.push(async move {
             let entries = join_all(batch.iter().map(|tail| download(bucket, tail, wants))).await;
             stream::iter(batch.iter().zip(entries))
@@ -54,11 +54,11 @@ pub(crate) fn needed_entries<'a>(
         .flatten()
 }
 
-/// `loads` has the bytes of each tail.
-pub(crate) fn batches(tails: &[Listed], loads: impl Iterator<Item = u64>) -> Vec<&[Listed]> {
+/// `sizes` has the bytes of memory that each tail takes.
+pub(crate) fn batches(tails: &[Listed], sizes: impl Iterator<Item = u64>) -> Vec<&[Listed]> {
     let (mut batches, mut start, mut bytes) = (Vec::new(), 0, 0);
-    for (at, load) in loads.enumerate() {
-        bytes += load;
+    for (at, size) in sizes.enumerate() {
+        bytes += size;
         if bytes >= BATCH_BYTES
             || at - start + 1 == CONCURRENT_REQUESTS / 2
             || at + 1 == tails.len()

@@ -1,7 +1,7 @@
 //! Writes a restore point in each round. [`anabranch_domain::backup::RoundSpans`] has the order and its reasons.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -14,14 +14,12 @@ use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
 use anabranch_domain::{Timestamp, with_causes};
 use anabranch_process::Clock;
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::checker::Checker;
-use crate::collector::Collector;
 use crate::findings::Findings;
-use crate::key_check::{KeyCheck, encrypted_streams};
+use crate::key_check::encrypted_streams;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::owners::{self, Owner};
 use crate::secrets::unsaved_secrets;
@@ -29,12 +27,7 @@ use crate::{
     BackupError, Claim, Installation, RecoveryKey, Resources, Secrets, inline_credentials,
 };
 
-/// Collections in one restore window.
-const COLLECTIONS_PER_WINDOW: u32 = 24;
-const COLLECTION_PAUSE_MIN: Duration = Duration::from_millis(500);
-const COLLECTION_PAUSE_MAX: Duration = Duration::from_hours(1);
-/// Expired chunks are looked for less often, because that takes a listing for each shard.
-const EXPIRY_PAUSE_MAX: Duration = Duration::from_hours(24);
+mod maintenance;
 
 /// A put has ended long before so many later ones have failed.
 const ATTEMPTED_MAX: usize = 256;
@@ -545,80 +538,6 @@ impl Backup {
         }
         let name = round_name(DELETIONS, self.claim.generation, round, "");
         objects::write(&self.bucket, &name, Deletions { shards }).await
-    }
-
-    pub(crate) fn collector(&self) -> Collector<'_> {
-        Collector {
-            bucket: &self.bucket,
-            claim: self.claim,
-            horizon: self.clock.horizon(self.options.window),
-            now: self.clock.now(),
-            collected: &self.collected,
-        }
-    }
-
-    /// Checks the newest point if that is due.
-    pub(crate) async fn check(&self, checker: &mut Checker) {
-        let Some((point, catalog)) = lock(&self.newest).clone() else {
-            return;
-        };
-        let collected = || self.collected.load(Ordering::Relaxed);
-        let interval = self.options.interval;
-        let checking = checker.check(&self.bucket, (&point, &catalog), interval, &collected);
-        if let Some(checked) = checking.await {
-            checker.report(checked, &mut self.findings());
-        }
-    }
-
-    async fn check_after_rounds(&self) {
-        let (mut status, mut checker) = (self.status(), Checker::default());
-        // The sender is a field of `self`, so this never ends.
-        while status.changed().await.is_ok() {
-            self.check(&mut checker).await;
-        }
-    }
-
-    async fn check_keys_after_rounds(&self) {
-        let (mut status, mut check) = (self.status(), KeyCheck::default());
-        // The sender is a field of `self`, so this never ends.
-        while status.changed().await.is_ok() {
-            let known = lock(&self.key_fingerprints).clone();
-            let newest = lock(&self.newest).clone();
-            if let Some(known) = known.filter(|it| check.is_due(it))
-                && let Some((point, catalog)) = newest
-                && let Ok(missing) = check.run(&self.bucket, (&point, &catalog), known).await
-            {
-                self.findings().missing_key = missing;
-            }
-        }
-    }
-
-    async fn collect_periodically(&self) {
-        let window = self.options.window;
-        let pause =
-            (window / COLLECTIONS_PER_WINDOW).clamp(COLLECTION_PAUSE_MIN, COLLECTION_PAUSE_MAX);
-        let (mut status, mut expiry_due) = (self.status(), Instant::now());
-        loop {
-            let is_healthy =
-                |it: &BackupStatus| it.generation.is_some() && it.newest_point.is_some();
-            // The sender is a field of `self`, so this never fails.
-            drop(status.wait_for(is_healthy).await);
-            let with_expiry = Instant::now() >= expiry_due;
-            let collected = self.collector().collect(with_expiry).await;
-            self.findings().collection_error = collected.as_ref().err().map(|it| with_causes(it));
-            match collected {
-                Ok(()) if with_expiry => expiry_due = Instant::now() + window.min(EXPIRY_PAUSE_MAX),
-                Ok(()) => {}
-                Err(error) => {
-                    let error = with_causes(&error);
-                    warn!(
-                        error,
-                        "failed to delete old objects from the bucket, retrying later"
-                    );
-                }
-            }
-            sleep(pause).await;
-        }
     }
 }
 

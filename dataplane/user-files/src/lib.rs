@@ -6,9 +6,11 @@
 mod json;
 mod limits;
 mod text;
+mod units;
 mod yaml;
 mod yaml_error;
 
 pub use text::{read_pem, read_text};
+pub use units::{parse_bytes, parse_duration};
 pub use yaml::{Document, Yaml};
 pub use yaml_error::YamlError;

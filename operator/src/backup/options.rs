@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use anabranch_backup::RecoveryKey;
 use anabranch_bucket::BucketArgs;
-use anabranch_client::command;
 use anabranch_domain::Timestamp;
 use anabranch_domain::tiering::LOCAL_RETENTION_MIN;
 use anyhow::Context as _;
@@ -131,13 +130,14 @@ impl BackupArgs {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = Some(command::parse_duration(text)?).filter(|it| !it.is_zero());
+    let duration = Some(anabranch_user_files::parse_duration(text)?).filter(|it| !it.is_zero());
     duration.ok_or_else(|| "must be more than 0".to_owned())
 }
 
 /// Shard pods would not start with less.
 fn parse_local_retention(text: &str) -> Result<Duration, String> {
-    let duration = Some(command::parse_duration(text)?).filter(|it| *it >= LOCAL_RETENTION_MIN);
+    let duration =
+        Some(anabranch_user_files::parse_duration(text)?).filter(|it| *it >= LOCAL_RETENTION_MIN);
     duration.ok_or_else(|| "must be at least 1m".to_owned())
 }
 

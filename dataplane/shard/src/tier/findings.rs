@@ -70,10 +70,10 @@ impl State {
         }
     }
 
-    fn forget_unserved(&mut self, served: &HashMap<ShardUid, ServedFrom>) {
+    fn forget_removed(&mut self, served: &HashMap<ShardUid, ServedFrom>) {
         let known = self.unreadable.keys().chain(self.audits.keys());
-        let unserved = known.filter(|it| !served.contains_key(it));
-        for shard in unserved.copied().collect::<Vec<_>>() {
+        let removed = known.filter(|it| !served.contains_key(it));
+        for shard in removed.copied().collect::<Vec<_>>() {
             self.unreadable.remove(&shard);
             self.audits.remove(&shard);
             self.unsaved.insert(shard);
@@ -169,7 +169,7 @@ impl Tier {
         served: Option<&HashMap<ShardUid, ServedFrom>>,
     ) {
         if let Some(served) = served {
-            self.lock().forget_unserved(served);
+            self.lock().forget_removed(served);
         }
         self.save(&**registry.store()).await;
         let Some(served) = served else {

@@ -62,7 +62,7 @@ async fn a_missing_chunk_is_reported_after_a_restart_until_all_are_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_damage_that_a_read_has_met_is_reported_after_a_restart_until_it_is_mended() {
+async fn the_damage_that_a_read_has_met_is_reported_after_a_restart_until_it_is_repaired() {
     let server = Server::tiered().await;
     let (chunk, intact) = take(&server, 0);
     let mut changed = intact.to_vec();

@@ -3,8 +3,8 @@
 //! A leader knows what it acknowledged, but not whether it still leads: it may have been partitioned or paused while
 //! another replica was elected. So before it reports the end of the shard, it asks the voters whether they have voted
 //! for another replica since (`ReadIndex`: Ongaro, *Consensus: Bridging Theory and Practice*, §6.4, without the
-//! heartbeats). This needs no clock and starts no group: a stopped replica answers from its stored vote, which is in
-//! memory.
+//! heartbeats). This needs no clock and starts no group that has a leader: a stopped replica answers from its stored
+//! vote, which is in memory.
 //!
 //! **Invariant:** a confirmed leader had applied every acknowledged entry when the call began. Only a leader that has
 //! applied an entry acknowledges it, and a later leader needs the vote of at least one replica that has just reported
@@ -16,6 +16,7 @@ use anabranch_domain::{Bootstrap, PodName};
 use anabranch_store::LogError;
 
 use crate::bootstrap::FIRST_TERM;
+use crate::election::Election;
 use crate::group_state::GroupState;
 use crate::leadership::Leadership;
 use crate::log_state::LogState;
@@ -41,6 +42,7 @@ impl ReadIndex<'_> {
         }
         let not_leader = |leader: Option<PodName>| LogError::NotLeader { leader };
         let Some((vote, quorum)) = self.claim() else {
+            Election(self.0).replace_missing_first_member().await?;
             return Err(not_leader(Leadership(self.0).other_leader()));
         };
         let call = messages::confirm_to_proto(vote);

@@ -65,7 +65,11 @@ async fn ask_one_by_one(
     let calls = stream::iter(shards).map(move |shard| {
         let (mut client, shard) = (client.clone(), Some(shard));
         async move {
-            let response = client.facts(pb::FactsRequest { shard }).await;
+            let request = pb::FactsRequest {
+                shard,
+                needs_leader: false,
+            };
+            let response = client.facts(request).await;
             response.map(Response::into_inner)
         }
     });

@@ -88,6 +88,7 @@ impl ShardLogs for RemoteShards {
             }
             let request = pb::FactsRequest {
                 shard: Some(messages::shard_to(target.stream, target.shard)),
+                needs_leader: false,
             };
             // Any replica may lag or have lost its disk, so one with records decides.
             for pod in &target.shard.replicas {
@@ -201,6 +202,7 @@ impl RemoteShards {
         use pb::facts_response::Outcome;
         let request = pb::FactsRequest {
             shard: Some(messages::shard_to(target.stream, target.shard)),
+            needs_leader: false,
         };
         let response = self.call_replica(target, |mut client| {
             let request = request.clone();
@@ -306,7 +308,7 @@ impl RemoteShards {
     }
 
     /// Returns the shard's leader and voters, as reported by the leader. `None` while no leader is known. `holders` are
-    /// the pods that have a log of the shard, desired or not.
+    /// the pods that have a log of the shard, desired or not. The shard's creation must be complete.
     pub async fn roles(
         &self,
         target: ShardTarget<'_>,
@@ -327,6 +329,7 @@ impl RemoteShards {
         };
         let request = pb::FactsRequest {
             shard: Some(messages::shard_to(target.stream, shard)),
+            needs_leader: true,
         };
         let response = self.call_replica(target, |mut client| {
             let request = request.clone();

@@ -77,6 +77,29 @@ fn only_a_leader_with_a_majority_confirms_the_end() {
 }
 
 #[test]
+fn a_group_that_never_ran_gets_a_leader_without_its_first_member() {
+    for is_disk_lost in [false, true] {
+        let mut cluster = Cluster::new();
+        cluster.kill(0);
+        if is_disk_lost {
+            cluster.lose_disk(0);
+            cluster.start(0);
+        }
+        until("a read finds a leader", || {
+            (1..3).any(|slot| confirm(&cluster, slot) == Ok(()))
+        });
+        assert_eq!(cluster.append("a").0, 0);
+    }
+}
+
+#[test]
+fn a_read_starts_no_group_whose_first_member_lives() {
+    let cluster = Cluster::new();
+    assert_eq!(confirm(&cluster, 1), Err(String::new()));
+    assert!(!is_running(&cluster, 1));
+}
+
+#[test]
 fn confirming_an_idle_leader_starts_no_group() {
     let limits = ShardLimits {
         idle_after: Duration::from_millis(100),

@@ -36,7 +36,7 @@ use super::{ControlError, ShardHandle};
 use crate::local_shards::{self, ServedShards};
 use crate::server::appends::AppendService;
 use crate::server::refusals::{RequestError, encryption_key, shard_ref};
-use crate::server::replica_facts::{facts_in_memory, facts_of, silent_peers};
+use crate::server::replica_facts::{facts_from_disk, facts_in_memory, silent_peers};
 use crate::shard_manifest::ShardManifest;
 use crate::state_host::StateHost;
 
@@ -354,27 +354,10 @@ impl ShardService for ShardServer {
     }
 
     async fn facts(&self, request: Request<pb::FactsRequest>) -> RpcResult<pb::FactsResponse> {
-        use pb::facts_response::Outcome;
-        let outcome = match self.readable(request.get_ref().shard.as_ref()).await {
-            Ok((_, handle)) => {
-                match handle.summary().await {
-                    Ok(summary) => {
-                        let has_records = handle.has_records().await;
-                        Outcome::Facts(pb::Facts {
-                            // With damage, only the deletion of the log may free the disk.
-                            has_records: has_records.unwrap_or_else(|error| {
-                                !matches!(error, ReadError::Log(error) if error.is_damage())
-                            }),
-                            ..facts_of(&handle, &summary)
-                        })
-                    }
-                    Err(gone @ ReadError::Gone) => {
-                        Outcome::Refused(refused(Reason::NoReplica, gone))
-                    }
-                    Err(failed) => Outcome::Refused(refused(Reason::Failed, failed)),
-                }
-            }
-            Err(request_error) => Outcome::Refused(request_error.into_refused()?),
+        let request = request.into_inner();
+        let outcome = match self.readable(request.shard.as_ref()).await {
+            Ok((_, handle)) => facts_from_disk(&handle, request.needs_leader).await,
+            Err(error) => pb::facts_response::Outcome::Refused(error.into_refused()?),
         };
         Ok(Response::new(pb::FactsResponse {
             outcome: Some(outcome),

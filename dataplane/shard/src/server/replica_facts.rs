@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use anabranch_shard_api::proto::facts_response::Outcome;
 use anabranch_shard_api::proto::refused::Reason;
-use anabranch_shard_api::{ShardSummary, messages, proto as pb, refused};
+use anabranch_shard_api::{ReadError, ShardSummary, messages, proto as pb, refused};
 
 use crate::{ShardHandle, ShardRegistry};
 
 /// All facts but `has_records`, which may need the disk.
-pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts {
+fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts {
     let roles = shard.group().leadership().roles();
     pb::Facts {
         leader: roles.leader.map(|pod| pod.to_string()).unwrap_or_default(),
@@ -17,6 +17,26 @@ pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts
         has_lost_entries: shard.has_lost_entries(),
         ..messages::facts_to(summary)
     }
+}
+
+/// All facts. See `FactsRequest` for `needs_leader`.
+pub(super) async fn facts_from_disk(shard: &ShardHandle, needs_leader: bool) -> Outcome {
+    let summary = match shard.summary().await {
+        Ok(summary) => summary,
+        Err(gone @ ReadError::Gone) => return Outcome::Refused(refused(Reason::NoReplica, gone)),
+        Err(failed) => return Outcome::Refused(refused(Reason::Failed, failed)),
+    };
+    let election = shard.group().election();
+    if needs_leader && let Err(failed) = election.replace_missing_first_member().await {
+        return Outcome::Refused(refused(Reason::Failed, failed));
+    }
+    let has_records = shard.has_records().await;
+    Outcome::Facts(pb::Facts {
+        // With damage, only the deletion of the log may free the disk.
+        has_records: has_records
+            .unwrap_or_else(|error| !matches!(error, ReadError::Log(error) if error.is_damage())),
+        ..facts_of(shard, &summary)
+    })
 }
 
 /// Neither reads the disk nor starts a group. A pod loads every log after its start, and keeps its state in memory.

@@ -488,7 +488,7 @@ async fn a_log_that_has_lost_entries_stays_behind_until_it_is_closed() {
                     .is_none_or(|it| Some(it) == end.last_checksum);
                 match known.continuity(&end, has_entry) {
                     Continuity::Broken | Continuity::Waits => {
-                        (known.uid, Err("lost entries".to_owned()))
+                        (known.uid, Err("lost entries".to_owned().into()))
                     }
                     _ => (known.uid, Ok(end.clone())),
                 }

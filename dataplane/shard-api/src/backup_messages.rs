@@ -1,6 +1,6 @@
 //! Converts the messages of `backup.proto`.
 
-use anabranch_domain::backup::{BackedUp, TailReport, TailRequest};
+use anabranch_domain::backup::{BackedUp, Loss, TailError, TailReport, TailRequest};
 use anabranch_domain::tiering::{Rewind, ShardEnd};
 use anabranch_domain::{ShardId, Timestamp};
 
@@ -77,10 +77,20 @@ pub fn request_from(request: &pb::UploadTailRequest) -> Result<TailRequest, Malf
 }
 
 pub fn report_to(report: TailReport) -> pb::UploadTailResponse {
-    let shards = report.into_iter().map(|(uid, end)| pb::UploadedShard {
-        uid: uid.to_bytes().to_vec().into(),
-        end: end.as_ref().ok().map(end_to),
-        error: end.err().unwrap_or_default(),
+    let shards = report.into_iter().map(|(uid, result)| {
+        let end = result.as_ref().ok().map(end_to);
+        let error = result.err().unwrap_or_default();
+        let loss = match error.loss {
+            None => pb::Loss::None,
+            Some(Loss::Broken) => pb::Loss::Broken,
+            Some(Loss::NotAccepted) => pb::Loss::NotAccepted,
+        };
+        pb::UploadedShard {
+            uid: uid.to_bytes().to_vec().into(),
+            end,
+            error: error.message,
+            loss: loss.into(),
+        }
     });
     pb::UploadTailResponse {
         shards: shards.collect(),
@@ -89,11 +99,38 @@ pub fn report_to(report: TailReport) -> pb::UploadTailResponse {
 
 pub fn report_from(response: pb::UploadTailResponse) -> Result<TailReport, Malformed> {
     let shards = response.shards.into_iter().map(|it| {
+        let loss = match it.loss() {
+            pb::Loss::None => None,
+            pb::Loss::Broken => Some(Loss::Broken),
+            pb::Loss::NotAccepted => Some(Loss::NotAccepted),
+        };
         let end = match it.end {
             Some(end) => Ok(end_from(Some(end))?),
-            None => Err(it.error),
+            None => Err(TailError {
+                message: it.error,
+                loss,
+            }),
         };
         Ok((uid_from(&it.uid)?, end))
     });
     shards.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::ShardUid;
+
+    use super::*;
+
+    #[test]
+    fn a_report_keeps_the_kind_of_each_error() {
+        let results = [
+            Ok(ShardEnd::default()),
+            Err("it does not lead".to_owned().into()),
+            Err(Loss::Broken.into()),
+            Err(Loss::NotAccepted.into()),
+        ];
+        let report: TailReport = (1..).map(ShardUid::from_bits).zip(results).collect();
+        assert_eq!(report_from(report_to(report.clone())).ok(), Some(report));
+    }
 }

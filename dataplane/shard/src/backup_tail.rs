@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use anabranch_backup::TailWriter;
-use anabranch_domain::backup::{
-    BackedUp, Continuity, LOG_BROKEN, LOSS_NOT_ACCEPTED, TailReport, TailRequest,
-};
+use anabranch_domain::backup::{BackedUp, Continuity, Loss, TailError, TailReport, TailRequest};
 use anabranch_domain::tiering::{Rewind, ShardEnd};
 use anabranch_domain::with_causes;
 use anabranch_shard_api::ReadError;
@@ -22,7 +20,7 @@ const SHARD_BYTES_MAX: usize = 128 << 20;
 /// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
 pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
     let Some(tier) = registry.tier() else {
-        let fail = |it: &BackedUp| (it.uid, Err(format!("{pod} has no bucket")));
+        let fail = |it: &BackedUp| (it.uid, Err(format!("{pod} has no bucket").into()));
         return request.shards.iter().map(fail).collect();
     };
     let confirmations: Vec<_> = (request.shards.iter())
@@ -47,12 +45,12 @@ pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequ
         report.push((known.uid, end));
     }
     let mut failed = writer.finish().await;
-    let with_upload = |(uid, end)| (uid, failed.remove(&uid).map_or(end, Err));
+    let with_upload = |(uid, end)| (uid, failed.remove(&uid).map_or(end, |it| Err(it.into())));
     report.into_iter().map(with_upload).collect()
 }
 
-fn text(error: &ReadError) -> String {
-    with_causes(error)
+fn text(error: &ReadError) -> TailError {
+    with_causes(error).into()
 }
 
 /// The shard, the index below which the bucket has its entries, and its end, but with the checksum of the entry before that index.
@@ -60,10 +58,10 @@ async fn confirm(
     registry: &ShardRegistry,
     known: &BackedUp,
     round: u64,
-) -> Result<(Arc<ShardHandle>, u64, ShardEnd), String> {
+) -> Result<(Arc<ShardHandle>, u64, ShardEnd), TailError> {
     let shard = registry
         .known(known.uid)
-        .ok_or("the pod has no replica of it")?;
+        .ok_or_else(|| "the pod has no replica of it".to_owned())?;
     let mut end = shard.committed_end().await.map_err(|it| text(&it))?;
     let may_rewind = end.is_closed || known.is_internal;
     // A chunk with a lost entry stops the uploads until a rewind, also if that entry has no records.
@@ -85,10 +83,10 @@ async fn confirm(
             let start_index = end.start_index;
             (backed_up, rewind) = (0, Some(Rewind { round, start_index }));
         }
-        Continuity::Waits => return Err(LOSS_NOT_ACCEPTED.to_owned()),
+        Continuity::Waits => return Err(Loss::NotAccepted.into()),
         Continuity::Broken => {
             shard.note_lost_entries();
-            return Err(LOG_BROKEN.to_owned());
+            return Err(Loss::Broken.into());
         }
     }
     if known.resend_from.is_some() || rewind.is_some() {
@@ -125,7 +123,7 @@ async fn add_entries(
     from: u64,
     end: ShardEnd,
     writer: &mut TailWriter<'_>,
-) -> Result<ShardEnd, String> {
+) -> Result<ShardEnd, TailError> {
     let (mut next, mut end_index, mut bytes) = (from, from, 0);
     let (mut without_records, mut last_checksum) = (Vec::new(), end.last_checksum);
     while next < end.end_index {
@@ -136,7 +134,7 @@ async fn add_entries(
             .is_none_or(|first| first.key().index != next)
         {
             // Also after a trim in this moment, which the next round knows.
-            return Err(format!("neither its log nor a chunk has the entry {next}"));
+            return Err(format!("neither its log nor a chunk has the entry {next}").into());
         }
         for entry in entries {
             (next, bytes) = (next + 1, bytes + entry.payload().len());
@@ -151,7 +149,7 @@ async fn add_entries(
             }
         }
         if bytes > SHARD_BYTES_MAX {
-            return Err("the upload of its chunks is behind".to_owned());
+            return Err("the upload of its chunks is behind".to_owned().into());
         }
     }
     Ok(ShardEnd {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anabranch_backup::{Installation, Resources};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{BucketStates, KubernetesCatalog, with_causes};
-use anabranch_domain::backup::{TailReport, TailRequest};
+use anabranch_domain::backup::{TailError, TailReport, TailRequest};
 use anabranch_domain::catalog::{Snapshot, StreamStatus};
 use anabranch_domain::{PodName, StreamUid, Timestamp};
 use anabranch_shard_api::RemoteShards;
@@ -169,32 +169,27 @@ impl Installation for ClusterInstallation {
                     request
                         .shards
                         .iter()
-                        .map(|it| (it.uid, Err(error.clone())))
+                        .map(|it| (it.uid, Err(error.clone().into())))
                         .collect()
                 };
                 (pod, report.unwrap_or_else(failed))
             });
         }
-        let (mut ends, mut errors) = (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new());
+        let (mut ends, mut errors) = (BTreeMap::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
         while ends.len() < asked.len()
             && let Some((pod, report)) = calls.next().await
         {
             for (uid, end) in report {
                 match end {
                     Ok(end) => drop(ends.insert(uid, end)),
-                    Err(error) => drop(
-                        errors
-                            .entry(uid)
-                            .or_default()
-                            .insert(format!("{pod}: {error}")),
-                    ),
+                    Err(error) => drop(errors.entry(uid).or_default().insert(pod.clone(), error)),
                 }
             }
         }
         errors.retain(|uid, _| !ends.contains_key(uid));
         let errors = errors
             .into_iter()
-            .map(|(uid, all)| (uid, Err(Vec::from_iter(all).join("; "))));
+            .map(|(uid, all)| (uid, Err(TailError::of_replicas(all))));
         ends.into_iter()
             .map(|(uid, end)| (uid, Ok(end)))
             .chain(errors)

@@ -11,14 +11,15 @@ mod point;
 mod restore;
 mod status;
 mod stored_catalog;
+mod tail_error;
 
 pub use claim::{Claim, InvalidClaim, Standing};
 pub use collect::{KeptPoints, first_kept};
 pub use coverage::Coverage;
 pub use point::{
-    BackedUp, Continuity, LOG_BROKEN, LOSS_NOT_ACCEPTED, Point, PointName, RoundSpans, TailReport,
-    TailRequest, deleted_shards,
+    BackedUp, Continuity, Point, PointName, RoundSpans, TailReport, TailRequest, deleted_shards,
 };
 pub use restore::{RestorePlan, StateReplay, plan_restore};
 pub use status::{AHEAD_MAX, BackupStatus, FullCheck, point_age_max};
 pub use stored_catalog::StoredCatalog;
+pub use tail_error::{Loss, TailError};

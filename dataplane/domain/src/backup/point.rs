@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Claim;
+use super::{Claim, Loss, TailError};
 use crate::catalog::{Shard, ShardStatus, Snapshot, Stream, StreamStatus};
 use crate::tiering::{Archive, Rewind, ShardEnd};
 use crate::{ShardUid, StreamUid, Timestamp};
@@ -68,20 +68,12 @@ impl BackedUp {
     }
 }
 
-/// Why a shard [waits](Continuity::Waits).
-pub const LOSS_NOT_ACCEPTED: &str = "its log has lost records that the backup has, so the backup stays at the earlier state: \
-    restore from the bucket, or accept the loss. See docs/runbooks/data-lost.md";
-
-/// Why a shard is [broken](Continuity::Broken).
-pub const LOG_BROKEN: &str =
-    "its log has lost entries that the backup has, so the backup stays at the earlier state";
-
 fn has_same_last_record(one: &ShardEnd, other: &ShardEnd) -> bool {
     (one.next_ordinal, one.last_arrival) == (other.next_ordinal, other.last_arrival)
 }
 
 /// For each shard, the entries that the bucket has now, or why it lacks some. Entries after the last record are left out.
-pub type TailReport = Vec<(ShardUid, Result<ShardEnd, String>)>;
+pub type TailReport = Vec<(ShardUid, Result<ShardEnd, TailError>)>;
 
 /// Identifies a point. Points sort by generation and round, whatever the clock did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -142,7 +134,7 @@ impl Point {
 pub struct RoundSpans {
     previous: BTreeMap<ShardUid, ShardEnd>,
     is_loss_accepted: bool,
-    reported: BTreeMap<ShardUid, Result<ShardEnd, String>>,
+    reported: BTreeMap<ShardUid, Result<ShardEnd, TailError>>,
 }
 
 impl RoundSpans {
@@ -189,7 +181,7 @@ impl RoundSpans {
     pub fn note(&mut self, asked: &[BackedUp], report: TailReport) {
         let mut report: BTreeMap<_, _> = report.into_iter().collect();
         for BackedUp { uid, .. } in asked {
-            let silent = || Err("its leader did not respond".to_owned());
+            let silent = || Err("its leader did not respond".to_owned().into());
             let answer = report.remove(uid).unwrap_or_else(silent);
             self.reported.insert(*uid, answer);
         }
@@ -203,12 +195,7 @@ impl RoundSpans {
     ) -> BTreeSet<StreamUid> {
         let has_loss = |stream: &Stream, shard: &Shard| match self.reported.get(&shard.uid) {
             Some(Ok(_)) => false,
-            // In a cluster, the error has the answers of all replicas.
-            Some(Err(error)) => {
-                before.contains(&stream.uid)
-                    || error.contains(LOG_BROKEN)
-                    || error.contains(LOSS_NOT_ACCEPTED)
-            }
+            Some(Err(error)) => before.contains(&stream.uid) || error.loss.is_some(),
             None => self.has_archived_loss(shard),
         };
         let streams = backed_up_streams(catalog);
@@ -240,8 +227,7 @@ impl RoundSpans {
                 // Once a shard is in a point, its parents are complete.
                 let follows_gap =
                     previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
-                let loss =
-                    (self.has_archived_loss(shard)).then(|| Err(LOSS_NOT_ACCEPTED.to_owned()));
+                let loss = (self.has_archived_loss(shard)).then(|| Err(Loss::NotAccepted.into()));
                 let span = match self.reported.get(&shard.uid).or(loss.as_ref()) {
                     None => match &shard.archive {
                         Some(archive) => archived_span(*archive, &previous),
@@ -254,10 +240,9 @@ impl RoundSpans {
                             reason = Some(format!("{id} of the stream {name}: {error}"));
                         }
                         behind.insert(shard.uid);
-                        // In a cluster, the error has the answers of all replicas.
                         let waits = answer
                             .as_ref()
-                            .is_err_and(|it| it.contains(LOSS_NOT_ACCEPTED));
+                            .is_err_and(|it| it.loss == Some(Loss::NotAccepted));
                         ShardEnd {
                             has_diverged: previous.has_diverged || waits,
                             ..previous

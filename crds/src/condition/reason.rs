@@ -50,6 +50,8 @@ pub enum Reason {
     BelowReserve,
     /// So many replicas lost their disks that no majority is left.
     DiskLost,
+    /// The bucket has records that the volumes have lost.
+    RolledBack,
     /// The request was refused: the message says why.
     Refused,
     /// A pipe, or the reconciliation of a pool, is paused.

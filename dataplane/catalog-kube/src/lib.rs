@@ -577,8 +577,8 @@ impl Catalog for KubernetesCatalog {
         })
     }
 
-    fn backup(&self) -> Option<BackupReport> {
-        self.shared.backup.load().as_deref().cloned()
+    fn backup(&self) -> Option<Arc<BackupReport>> {
+        self.shared.backup.load_full()
     }
 
     fn report_backup(&self, report: BackupReport) {

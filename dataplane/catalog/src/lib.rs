@@ -95,7 +95,7 @@ pub trait Catalog: Send + Sync + 'static {
     fn report_scaling(&self, _stream: &Stream, _report: Option<ScalingReport>) {}
 
     /// The last report of the backup. `None` without a bucket.
-    fn backup(&self) -> Option<BackupReport> {
+    fn backup(&self) -> Option<Arc<BackupReport>> {
         None
     }
 

@@ -25,7 +25,7 @@ use super::observe::stream_health;
 use super::own_pool::reopen_own_pool;
 use super::plan::Decision;
 use super::reconcile::{PlacementSpec, StreamController, pool};
-use super::status::{ObservedHealth, conditions, with_health, without_stream};
+use super::status::{ObservedHealth, conditions, has_unaccepted_loss, with_health, without_stream};
 use crate::events::{EventMessage, Severity, condition_events};
 use crate::health::HealthReport;
 use crate::pools::Conditions;
@@ -236,8 +236,9 @@ fn observed_health(
     let health = stream.map(|it| stream_health(it, factor, report));
     let mut health = health.unwrap_or_default();
     let backup = streams.catalog.backup().zip(stream);
+    let before = object.status.as_ref().map_or(&[][..], |it| &it.conditions);
     health.has_unaccepted_loss =
-        backup.is_some_and(|(backup, stream)| backup.status.rolled_back.contains(&stream.uid));
+        backup.is_some_and(|(it, stream)| has_unaccepted_loss(&it.status, stream.uid, before));
     let of_pool = pools.and_then(|all| all.get(&pool(object)));
     let problem = of_pool.and_then(|it| find(it, ConditionType::Degraded));
     health.pool_problem = problem
@@ -288,7 +289,7 @@ async fn patch_status(
     streams.recovery.amend(object, &mut conditions, now);
     let (backup, created) = (streams.catalog.backup(), stream.map(|it| it.created));
     let at = (object.metadata.generation, now);
-    crate::backup::amend(&mut conditions, backup.as_ref(), created, at);
+    crate::backup::amend(&mut conditions, backup.as_deref(), created, at);
     let previous = object.status.clone().unwrap_or_default();
     let mut status = json!({});
     if streams.recovery.ends_empty_start(object) {

@@ -5,6 +5,8 @@ use anabranch_crds::condition::{
 };
 use anabranch_crds::schedule::Schedule;
 use anabranch_crds::{DataStream, Time};
+use anabranch_domain::StreamUid;
+use anabranch_domain::backup::BackupStatus;
 use anabranch_domain::catalog::{Stream, StreamStatus};
 
 use super::plan::Decision;
@@ -320,6 +322,19 @@ fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
     )
 }
 
+/// Whether the backup has records that `stream` has lost. A pod reports that only for an open shard, and may do so before a
+/// round has. So a loss in the conditions `before` also holds until a later round has compared all shards.
+pub(super) fn has_unaccepted_loss(
+    backup: &BackupStatus,
+    stream: StreamUid,
+    before: &[Condition],
+) -> bool {
+    let shown = find(before, ConditionType::DataLost).filter(|it| it.reason == Reason::RolledBack);
+    let compared_at = backup.newest_complete_point.unwrap_or_default().as_millis();
+    backup.rolled_back.contains(&stream)
+        || shown.is_some_and(|it| compared_at < it.last_transition_time.as_millis())
+}
+
 fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
     let kind = ConditionType::DataLost;
     let ObservedHealth {
@@ -340,6 +355,11 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
              see docs/runbooks/data-lost.md"
         ));
     }
+    let reason = if texts.is_empty() {
+        Reason::RolledBack
+    } else {
+        Reason::DiskLost
+    };
     if !rolled_back.is_empty() {
         texts.push(format!(
             "the bucket has records of {rolled_back} that the volumes have lost: restore from the bucket, or split these shards and \
@@ -357,7 +377,7 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
             "no shard is known to have lost records",
         );
     }
-    ConditionUpdate::holds(kind, Reason::DiskLost, texts.join("; "))
+    ConditionUpdate::holds(kind, reason, texts.join("; "))
 }
 
 #[cfg(test)]
@@ -465,6 +485,30 @@ mod tests {
         };
         let conditions = conditions_of(&Decision::None, &health);
         assert!(holds(&conditions, ConditionType::DataLost));
+    }
+
+    #[test]
+    fn a_loss_that_only_a_pod_has_seen_holds_until_a_later_complete_point() {
+        let shown = |health| conditions_of(&Decision::None, &health);
+        let shard = "shardId-000000000000 (0…9)".to_owned();
+        let rolled_back = shown(ObservedHealth {
+            rolled_back: shard.clone(),
+            ..ObservedHealth::default()
+        });
+        let lost = shown(ObservedHealth {
+            lost: shard,
+            ..ObservedHealth::default()
+        });
+        let holds = |before: &[Condition], point: Option<u64>| {
+            let backup = BackupStatus {
+                newest_complete_point: point.map(anabranch_domain::Timestamp::from_millis),
+                ..BackupStatus::default()
+            };
+            has_unaccepted_loss(&backup, StreamUid::from_bits(1), before)
+        };
+        assert!(holds(&rolled_back, None) && holds(&rolled_back, Some(999)));
+        assert!(!holds(&rolled_back, Some(1_000)));
+        assert!(!holds(&lost, None) && !holds(&[], None));
     }
 
     #[test]

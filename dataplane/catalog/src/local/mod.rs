@@ -151,8 +151,8 @@ impl Catalog for LocalCatalog {
         Some(self.state.opened_at)
     }
 
-    fn backup(&self) -> Option<BackupReport> {
-        self.state.backup.load().as_deref().cloned()
+    fn backup(&self) -> Option<Arc<BackupReport>> {
+        self.state.backup.load_full()
     }
 
     fn report_backup(&self, report: BackupReport) {

@@ -30,6 +30,8 @@ mod lost_test;
 #[cfg(test)]
 mod rollback_test;
 #[cfg(test)]
+mod tail_test;
+#[cfg(test)]
 mod tier_test;
 
 use std::collections::{HashMap, HashSet};

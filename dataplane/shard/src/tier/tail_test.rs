@@ -1,0 +1,44 @@
+//! Tests the layout of the tail that a pod uploads.
+
+use anabranch_bucket::{Footer, MemoryBackend};
+use anabranch_domain::ShardUid;
+use anabranch_domain::backup::{BackedUp, TailRequest};
+use anabranch_domain::tiering::ShardEnd;
+
+use super::tier_test::{INITIAL_STATE, Server};
+use crate::handle_test::{World, records};
+use crate::upload_tail;
+
+#[tokio::test(start_paused = true)]
+async fn the_blocks_of_slow_shards_are_side_by_side_at_the_start_of_a_tail() {
+    let server = Server::on(World::new(), MemoryBackend::new());
+    let mut shards = Vec::new();
+    for (uid, count) in [(1, 9), (2, 1), (3, 5), (4, 2)] {
+        let uid = ShardUid::from_bits(uid);
+        let shard = server.registry.shard(uid, INITIAL_STATE);
+        let appended = shard.append(records(&vec!["a"; count])).await;
+        appended.expect("it appends");
+        shards.push(BackedUp {
+            uid,
+            span: ShardEnd::default(),
+            is_internal: false,
+            is_loss_accepted: false,
+            resend_from: None,
+        });
+    }
+    let request = TailRequest {
+        generation: 1,
+        round: 1,
+        shards,
+    };
+    let report = upload_tail(&server.registry, "pod", &request).await;
+    assert!(report.iter().all(|it| it.1.is_ok()), "{report:?}");
+    let mut objects = server.backend.objects().into_iter();
+    let (name, bytes) = objects
+        .find(|it| it.0.starts_with("tails/"))
+        .expect("a tail");
+    let mut blocks = Footer::of_object(&name, &bytes).expect("intact").blocks;
+    blocks.sort_by_key(|it| it.range().start);
+    let order: Vec<_> = blocks.iter().map(|it| it.shard.to_bits()).collect();
+    assert_eq!(order, [2, 4, 3, 1]);
+}

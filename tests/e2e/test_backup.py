@@ -30,7 +30,7 @@ from image import anabranch as image
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(900)]
 
-NEW_KEY, SECRETS, FIRST_POINT, RESTORED = blocks("cluster-backup.md", "console")
+NEW_KEY, SECRETS, FIRST_POINT, RESTORED, EMPTY = blocks("cluster-backup.md", "console")
 BUCKET, RESTORE = (yaml.safe_load(it)["objectStore"] for it in blocks("cluster-backup.md", "yaml"))
 LOSS_SECONDS_MAX = 15
 ORDERS = {"shards": 2, "pool": "shared", "replication": {"factor": 3}, "encryption": {"keyId": "default"}, "localRetention": "1m"}
@@ -194,13 +194,23 @@ def test_a_cluster_restores_a_single_server_and_stops_when_it_is_replaced(site: 
     moved.until("the operator notices too", lambda: state(moved)["report"]["status"]["is_superseded"], 120)
 
 
+def is_emptied(installation: Installation, folder: Path) -> bool:
+    """A pool can be deleted only after its status has dropped the streams."""
+    try:
+        run(installation, EMPTY, folder)
+    except subprocess.CalledProcessError:
+        return False
+    return True
+
+
 def test_a_release_that_stays_returns_to_an_earlier_time_although_its_operator_is_killed(site: Site) -> None:
     site.prepare("bucket-back")
     back = site.install("bucket-back", site.values(backupInterval="2s"))
     kinesis = back.kinesis()
-    for name in ("orders", "copy"):
-        kinesis.create_stream(StreamName=name, ShardCount=1)
-        k.wait_active(kinesis, name, 120)
+    kinesis.create_stream(StreamName="copy", ShardCount=1)
+    k.wait_active(kinesis, "copy", 120)
+    # Its deletion retains the Shard objects.
+    back.stream("orders", 1, pool="shared")
     back.pipe("copier", {"stream": "orders", "to": {"stream": {"name": "copy"}}})
     kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"before")
     back.until("the pipe delivers", lambda: texts(kinesis, "copy") == [b"before"], 120)
@@ -216,9 +226,7 @@ def test_a_release_that_stays_returns_to_an_earlier_time_although_its_operator_i
     back.kubectl("delete", "pipes", "--all")
     # For 30 seconds the worker looks for positions to remove, which would create the internal stream again.
     time.sleep(40)
-    for kind in ("datastreams", "shardpools", "pvc"):
-        # A pool can be deleted only after its status has dropped the streams.
-        back.until(f"{kind} are deleted", lambda kind=kind: back.kubectl("delete", kind, "--all", "--timeout=180s") is not None)
+    back.until("the namespace is empty", lambda: is_emptied(back, site.folder), 300)
     stop_operator(back)
     site.proxy.fault = lambda _: None
     values = site.values(**RESTORE, restoreTo=wanted, backupInterval="2s")

@@ -24,6 +24,7 @@ from image import anabranch as image
 CLOSED = 20_000
 OPEN = 100
 REST_SECONDS = 30
+QUIET_SECONDS = 12
 NAMESPACE = "history"
 
 
@@ -61,11 +62,20 @@ def at_rest(where: str, pids: dict[str, int]) -> Iterator[Row]:
         yield f"{where}: {name} at rest", f"{used['peakMib']:.0f} MiB, {used['cores']:.2f} cores", ""
 
 
+def is_quiet(server: Server) -> bool:
+    """A start lists the chunks of each shard. A round of the backup takes a few requests."""
+    before = metric(server, "bucket_requests_total")
+    time.sleep(QUIET_SECONDS)
+    return metric(server, "bucket_requests_total") - before < OPEN
+
+
 def restarted(where: str, server: Server) -> Iterator[Row]:
     server.stop()
     began = time.monotonic()
     server.spawn().wait_ready(600)
     yield f"{where}: start", f"{time.monotonic() - began:.1f} s", ""
+    k.eventually(lambda: is_quiet(server), seconds=1_800, what="the checks after a start")
+    yield f"{where}: until the checks after the start end", f"{time.monotonic() - began - QUIET_SECONDS:.0f} s", ""
     assert server.process is not None
     yield from at_rest(where, {"server": server.process.pid})
     yield list_shards(where, k.client(server))

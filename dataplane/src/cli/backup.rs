@@ -205,7 +205,9 @@ async fn next_intact_point(bucket: &Bucket, limit: Duration) -> anyhow::Result<P
     match loss {
         Some(loss) => bail!("the backup is damaged: {loss}"),
         None => {
-            bail!("no complete restore point arrived in time: `anabranch status` shows the cause")
+            bail!(
+                "no complete restore point arrived in time: the log of the server or operator has the cause"
+            )
         }
     }
 }

@@ -128,7 +128,7 @@ fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
     let effect = if stream.name.is_internal() {
         "leases and checkpoints fail"
     } else {
-        "puts and reads fail"
+        "puts fail, and reads may lack the newest records"
     };
     let faults = health.describe_faults();
     Some(match health.writes {
@@ -159,7 +159,7 @@ fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
         ),
         Writes::Lost => ServerProblem::error(
             format!("The records are lost: {faults}."),
-            "Restore the volumes, or delete the stream and create it again.",
+            "Restore the volumes or a backup, such as that in the bucket. Without one, delete the stream and create it again.",
         ),
     })
 }

@@ -346,7 +346,8 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
     let mut texts = Vec::new();
     if !lost.is_empty() {
         texts.push(format!(
-            "the records of {lost} are lost with the volumes of their pods: restore the volumes, or delete the stream and create it again"
+            "the records of {lost} are lost with the volumes of their pods: restore the volumes or a backup, such as that in the bucket. \
+             Without one, delete the stream and create it again. See docs/runbooks/data-lost.md"
         ));
     }
     if !majority_lost.is_empty() {

@@ -43,6 +43,11 @@ ZERO = {
     "AnabranchDataLost",
     "AnabranchNotReconciled",
     "AnabranchDiskFilling",
+    "AnabranchOverloaded",
+    "AnabranchBackupBehind",
+    "AnabranchBackupUnchecked",
+    "AnabranchTieringFailing",
+    "AnabranchBucketGrowing",
 }
 #: No process here has a certificate, and no record expires.
 WITHOUT_VALUE = {"AnabranchCertificateExpiring", "AnabranchPipeRecordsExpired"}
@@ -77,8 +82,8 @@ def installation() -> Iterator[Installation]:
 
 
 @pytest.fixture(scope="module")
-def server() -> Iterator[Server]:
-    with Server(limits=True) as running:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    with Server("--object-store", tmp_path_factory.mktemp("bucket").as_uri(), limits=True) as running:
         yield running
 
 

@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from bench.replicated.testbed import CHANGE_SECONDS_MAX, Testbed
 from bench.replicated.usage import describe
 from bench.replicated.work import BATCH, PACE, Plan
+from harness import kinesis as k
 
 #: The load beside a reshard, a failover or a measurement of memory. 30 minutes of it take 11 GB on the three disks.
 STEADY = ("--rate", "2000")
@@ -102,10 +103,15 @@ def failover(bed: Testbed, shards: int, _: Plan) -> dict:
             list(pool.map(lambda call: put_to_each(call, begun + FAILOVER_SECONDS_MAX), calls))
         return time.monotonic() - begun
 
+    def all_leaders() -> list[str]:
+        """The statuses follow the creation by many seconds."""
+        selector, output = f"--selector=anabranch.dev/stream={name}", "--output=jsonpath={.items[*].status.leader}"
+        found = bed.installation.kubectl("get", "shards", selector, output).split()
+        return found if len(found) == shards else []
+
+    leaders = k.eventually(lambda: time.sleep(2) or all_leaders(), seconds=CHANGE_SECONDS_MAX, what="the leaders of all shards")
     with bed.putting(name, shards, *STEADY) as load:
-        selector = f"anabranch.dev/stream={name}"
-        leaders = bed.installation.kubectl("get", "shards", "-l", selector, "--output", "jsonpath={.items[*].status.leader}")
-        ((pod, led),) = collections.Counter(leaders.split()).most_common(1)
+        ((pod, led),) = collections.Counter(leaders).most_common(1)
         pid = bed.processes(name)[pod]
         until_all_accept()
         time.sleep(3)

@@ -15,12 +15,14 @@ impl FeatureLevel {
     /// The level of a release that reports none.
     pub const BASE: Self = Self(0);
     /// The level of this release.
-    pub const CURRENT: Self = Self(2);
+    pub const CURRENT: Self = Self(3);
     /// Internal streams, their state records and the call `Execute`. A pod without them would trim the state as if its records
     /// had expired.
     pub const REPLICATED_STATE: Self = Self(1);
     /// Archived shards. A pod without them would refuse their readers, and its volume would not remember them.
     pub const ARCHIVES: Self = Self(2);
+    /// The state of queues. A pod without it would refuse their requests.
+    pub const QUEUES: Self = Self(3);
 }
 
 impl fmt::Display for FeatureLevel {

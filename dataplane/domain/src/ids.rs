@@ -89,6 +89,29 @@ uid! {
     StreamUid
 }
 
+uid! {
+    /// The last part of a queue's ARN. SDKs may put it into a host name.
+    QueueId
+}
+
+uid! {
+    /// Identifies one incarnation of a queue. In a cluster, it is the UID of the `Queue` object.
+    QueueUid
+}
+
+uid! {
+    /// Changes when a queue is restored. In a cluster, it is the UID of the `DataStream` object. Zero on a single server.
+    QueueScope
+}
+
+impl QueueId {
+    /// The ID of a queue from a manifest that gives none. It is the same in every installation.
+    pub fn of_name(name: &crate::QueueName) -> Self {
+        use md5::{Digest, Md5};
+        Self::from_bytes(Md5::digest(name.as_str().as_bytes()).into())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -70,12 +70,12 @@ pub mod time;
 pub use error_text::{join_causes, with_causes};
 pub use hash_key::{HashKey, HashKeyRange};
 pub use high_watermark::HighWatermark;
-pub use ids::{ShardUid, StreamUid};
+pub use ids::{QueueId, QueueScope, QueueUid, ShardUid, StreamUid};
 pub use initial_state::InitialState;
 pub use load_counts::LoadCounts;
 pub use load_history::{LoadHistory, LoadPeriod, Resolution};
 pub use names::{
-    AccountId, ConsumerArn, ConsumerName, KeyId, PodName, Region, StreamArn, StreamName,
+    AccountId, ConsumerArn, ConsumerName, KeyId, PodName, QueueArn, QueueName, Region, StreamArn, StreamName,
 };
 pub use record::Record;
 pub use replica::{Bootstrap, ReplicaId, node_of_disk};

@@ -27,6 +27,8 @@ pub const GET_RECORDS_COUNT_MAX: u32 = 10_000;
 pub const GET_RECORDS_BYTES_MAX: u64 = 10 * 1024 * 1024;
 /// Tags per stream or consumer. `TagResource`.
 pub const TAGS_PER_RESOURCE_MAX: usize = 50;
+/// Queues of one stream if the quota of consumers is off. They are stored in one object with it.
+pub const QUEUES_PER_STREAM_MAX: u32 = 200;
 /// Initial shards of an on-demand stream. Quotas page: 4 MB/s for a new stream.
 pub const ON_DEMAND_SHARD_COUNT_DEFAULT: u32 = 4;
 /// Maximum shards of an on-demand stream. Quotas page: 10 GB/s of writes in the large regions.

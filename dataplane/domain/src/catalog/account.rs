@@ -17,6 +17,14 @@ pub struct Account {
 }
 
 impl Account {
+    pub fn queue_arn(&self, id: crate::QueueId) -> crate::QueueArn {
+        crate::QueueArn {
+            region: self.region.clone(),
+            account: self.id,
+            id,
+        }
+    }
+
     /// An account without a commitment.
     pub const fn new(id: AccountId, region: Region) -> Self {
         Self {

@@ -4,7 +4,7 @@ use thiserror::Error;
 
 use super::{IllegalTag, ReshardId, StreamStatus};
 use crate::lineage::InvalidShardRanges;
-use crate::{ConsumerName, HashKey, ShardId, StreamName};
+use crate::{ConsumerName, HashKey, QueueId, QueueName, ShardId, StreamName};
 
 /// Why a change was refused. The snapshot has not changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -101,6 +101,13 @@ pub enum ChangeError {
     TooManyConsumers { count: u32, limit: u32 },
     #[error("{creating} consumers are being registered; the limit is {limit}")]
     TooManyCreatingConsumers { creating: u32, limit: u32 },
+
+    #[error("queue {queue} already exists")]
+    QueueExists { queue: QueueName },
+    #[error("queue {id} does not exist")]
+    QueueNotFound { id: QueueId },
+    #[error("stream {stream} has queues")]
+    StreamHasQueues { stream: StreamName },
 
     #[error("stream {stream} has no shard {shard}")]
     ShardNotFound { stream: StreamName, shard: ShardId },

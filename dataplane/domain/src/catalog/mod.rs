@@ -1,4 +1,4 @@
-//! The catalog: streams, shards, consumers, reshards and the account, as an immutable [`Snapshot`] with pure changes.
+//! The catalog: streams, shards, consumers, queues, reshards and the account, as an immutable [`Snapshot`] with pure changes.
 //!
 //! ```text
 //! Snapshot ──apply(Change, now)──▶ Ok(next Snapshot, changed objects) | Err(ChangeError: facts, no text)
@@ -16,6 +16,7 @@ mod edit;
 mod error;
 mod monitoring;
 mod object;
+mod queue;
 mod recent_uses;
 mod reshard;
 mod shard;
@@ -29,6 +30,7 @@ pub use consumer::{Consumer, ConsumerStatus};
 pub use error::ChangeError;
 pub use monitoring::{ShardLevelMetric, UnknownMetric};
 pub use object::{ObjectKey, Restore, RestoreError};
+pub use queue::{Queue, QueueAttributes, QueueStart};
 pub use recent_uses::RecentUses;
 pub use reshard::{Reshard, ReshardId, ReshardKind, ReshardStatus, RunningOperation};
 pub use shard::{Shard, ShardStatus};

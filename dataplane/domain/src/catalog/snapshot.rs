@@ -6,11 +6,11 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::edit::CatalogEdit;
-use super::{Account, Change, ChangeError, ObjectKey, Stream, StreamMode, StreamStatus};
+use super::{Account, Change, ChangeError, ObjectKey, Queue, Stream, StreamMode, StreamStatus};
 use crate::lineage::InvalidShardRanges;
 use crate::quota::Limits;
 use crate::sequence_number::DeletedStreams;
-use crate::{StreamName, Timestamp};
+use crate::{QueueId, StreamName, Timestamp};
 
 /// Totals over all streams, updated with every change, so that quota checks need no iteration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +32,7 @@ pub struct Snapshot {
     pub limits: Arc<Limits>,
     pub deleted: DeletedStreams,
     totals: Totals,
+    queue_streams: OrdMap<QueueId, StreamName>,
 }
 
 impl Snapshot {
@@ -43,6 +44,7 @@ impl Snapshot {
             limits: Arc::new(limits),
             deleted: DeletedStreams::default(),
             totals: Totals::default(),
+            queue_streams: OrdMap::new(),
         }
     }
 
@@ -96,6 +98,17 @@ impl Snapshot {
         (newest.uid == stream.uid && newest.is_serving()).then_some(newest)
     }
 
+    /// The queue with this ID, and its stream.
+    pub fn queue(&self, id: QueueId) -> Option<(&Arc<Stream>, &Queue)> {
+        let stream = self.streams.get(self.queue_streams.get(&id)?)?;
+        Some((stream, stream.queues.values().find(|it| it.id == id)?))
+    }
+
+    /// All queues with their streams, ordered by ID.
+    pub fn queues(&self) -> impl Iterator<Item = (&Arc<Stream>, &Queue)> {
+        self.queue_streams.keys().filter_map(|id| self.queue(*id))
+    }
+
     /// Totals over all streams, for `DescribeLimits` and quota checks.
     pub const fn totals(&self) -> Totals {
         self.totals
@@ -109,8 +122,21 @@ impl Snapshot {
             self.deleted.remove(&stream.name);
         }
         self.totals.add(&stream);
-        if let Some(before) = self.streams.insert(stream.name.clone(), stream) {
+        let name = stream.name.clone();
+        if let Some(before) = self.streams.insert(name, Arc::clone(&stream)) {
             self.totals.subtract(&before);
+            self.remove_queues_of(&before);
+        }
+        for queue in stream.queues.values() {
+            self.queue_streams.insert(queue.id, stream.name.clone());
+        }
+    }
+
+    fn remove_queues_of(&mut self, stream: &Stream) {
+        for queue in stream.queues.values() {
+            if self.queue_streams.get(&queue.id) == Some(&stream.name) {
+                self.queue_streams.remove(&queue.id);
+            }
         }
     }
 
@@ -118,6 +144,7 @@ impl Snapshot {
         let stream = self.streams.remove(name)?;
         self.deleted.add(&stream);
         self.totals.subtract(&stream);
+        self.remove_queues_of(&stream);
         Some(stream)
     }
 }

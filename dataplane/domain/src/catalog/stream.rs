@@ -1,18 +1,18 @@
 //! A stream with its settings, shards and consumers. The module `change` has the rules for changing it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Consumer, ConsumerStatus, RecentUses, Reshard, ReshardId, ReshardStatus, Shard,
+    Consumer, ConsumerStatus, Queue, RecentUses, Reshard, ReshardId, ReshardStatus, Shard,
     ShardLevelMetric, ShardStatus, Tags,
 };
 use crate::lineage::{InvalidShardRanges, OpenShards};
 use crate::retention::{CLOCK_SKEW_MAX, trim_horizon};
-use crate::{ConsumerName, KeyId, ShardId, StreamName, StreamUid, Timestamp, quota};
+use crate::{ConsumerName, KeyId, QueueName, ShardId, StreamName, StreamUid, Timestamp, quota};
 
 /// The status of a stream in AWS's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -153,6 +153,8 @@ pub struct Stream {
     /// Past calls of `StopStreamEncryption`. The last one stays, however old it is.
     #[serde(default)]
     pub encryption_stops: RecentUses,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub queues: BTreeMap<QueueName, Queue>,
     /// All shards that may still have records, open or closed.
     #[serde(skip)]
     pub shards: OrdMap<ShardId, Arc<Shard>>,

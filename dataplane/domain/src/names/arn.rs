@@ -6,6 +6,7 @@ use std::str::FromStr;
 use thiserror::Error;
 
 use super::{AccountId, ConsumerName, Region, StreamName};
+use crate::QueueId;
 
 /// The text is not an ARN of this kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -86,6 +87,41 @@ impl FromStr for ConsumerArn {
             stream_arn: stream_arn.parse().map_err(|_| invalid)?,
             name: name.parse().map_err(|_| invalid)?,
             created_secs: created.parse().map_err(|_| invalid)?,
+        })
+    }
+}
+
+/// The ARN of a queue: `arn:aws:kinesis:REGION:ACCOUNT:queue/ID`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct QueueArn {
+    pub region: Region,
+    pub account: AccountId,
+    pub id: QueueId,
+}
+
+impl fmt::Display for QueueArn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (region, account, id) = (&self.region, self.account, self.id);
+        let partition = region.partition();
+        write!(f, "arn:{partition}:kinesis:{region}:{account}:queue/{id}")
+    }
+}
+
+impl FromStr for QueueArn {
+    type Err = InvalidArn;
+
+    fn from_str(text: &str) -> Result<Self, InvalidArn> {
+        let invalid = InvalidArn("queue");
+        let (region, account, resource) = kinesis_resource(text).ok_or(invalid)?;
+        let id = resource.strip_prefix("queue/").ok_or(invalid)?;
+        // Permissions match the text of an ARN, so a queue must have only one.
+        if id.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return Err(invalid);
+        }
+        Ok(Self {
+            region,
+            account,
+            id: id.parse().map_err(|_| invalid)?,
         })
     }
 }

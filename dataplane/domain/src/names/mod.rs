@@ -6,9 +6,9 @@ mod arn;
 mod text;
 
 pub use account::{AccountId, InvalidAccountId, InvalidRegion, Region};
-pub use arn::{ConsumerArn, InvalidArn, StreamArn};
+pub use arn::{ConsumerArn, InvalidArn, QueueArn, StreamArn};
 pub use text::{
-    ConsumerName, INTERNAL_PREFIX, InvalidName, KeyId, PodName, StreamName, TABLES_STREAM,
+    ConsumerName, INTERNAL_PREFIX, InvalidName, KeyId, PodName, QUEUES_STREAM, QueueName, StreamName, TABLES_STREAM,
 };
 
 #[cfg(test)]

@@ -103,6 +103,11 @@ name! {
 }
 
 name! {
+    /// A queue's name. Unique in its account and region.
+    QueueName, "queue name", "1 to 128 characters of a-z, A-Z, 0-9, '_', '.', '-'", is_plain_name
+}
+
+name! {
     /// The key that encrypts a stream's records: an ID, an ARN or an alias.
     KeyId, "key id", "1 to 2048 characters", is_key_id
 }
@@ -116,6 +121,8 @@ name! {
 pub const INTERNAL_PREFIX: &str = "anabranch.internal.";
 /// The internal stream that replicates the lease tables. It has one shard.
 pub const TABLES_STREAM: &str = "anabranch.internal.tables";
+/// The internal stream that replicates the state of queues. Each queue is in one of its shards.
+pub const QUEUES_STREAM: &str = "anabranch.internal.queues";
 
 impl StreamName {
     /// Whether the stream replicates state of Anabranch, such as lease tables. The API does not show such streams.

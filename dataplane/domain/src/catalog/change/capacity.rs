@@ -52,6 +52,10 @@ impl UpdateStreamMode {
                 return Err(ChangeError::TooManyOnDemandStreams { count, limit });
             }
             (StreamMode::OnDemand, _) => {}
+            (StreamMode::Provisioned, _) if !stream.queues.is_empty() => {
+                let stream = self.stream.clone();
+                return Err(ChangeError::StreamHasQueues { stream });
+            }
             (StreamMode::Provisioned, _) => {
                 // Both settings exist for on-demand streams only.
                 stream.warm_throughput_mibps = None;

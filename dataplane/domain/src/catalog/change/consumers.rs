@@ -32,7 +32,13 @@ impl RegisterConsumer {
                 limit: TAGS_PER_RESOURCE_MAX,
             });
         }
-        check_quotas(edit, before, now)?;
+        check_consumer_quota(edit, before, now)?;
+        let creating = before.creating_consumer_count();
+        if let Some(limit) = edit.limits().creating_consumers
+            && creating >= limit
+        {
+            return Err(ChangeError::TooManyCreatingConsumers { creating, limit });
+        }
         let mut stream = Stream::clone(before);
         let consumer = Consumer {
             name: self.consumer.clone(),
@@ -47,7 +53,8 @@ impl RegisterConsumer {
     }
 }
 
-fn check_quotas(edit: &CatalogEdit, stream: &Stream, now: Timestamp) -> Result<(), ChangeError> {
+/// Queues and enhanced fan-out consumers share one quota.
+pub(super) fn check_consumer_quota(edit: &CatalogEdit, stream: &Stream, now: Timestamp) -> Result<(), ChangeError> {
     let has_advantage = stream.mode == StreamMode::OnDemand
         && edit.snapshot.account.billing_commitment.is_enabled_at(now);
     let limits = edit.limits();
@@ -56,7 +63,7 @@ fn check_quotas(edit: &CatalogEdit, stream: &Stream, now: Timestamp) -> Result<(
     } else {
         limits.consumers_per_stream
     };
-    let registered = count(stream.consumers.keys());
+    let registered = count(stream.consumers.keys()) + count(stream.queues.keys());
     if let Some(limit) = limit
         && registered >= limit
     {
@@ -64,12 +71,6 @@ fn check_quotas(edit: &CatalogEdit, stream: &Stream, now: Timestamp) -> Result<(
             count: registered,
             limit,
         });
-    }
-    let creating = stream.creating_consumer_count();
-    if let Some(limit) = limits.creating_consumers
-        && creating >= limit
-    {
-        return Err(ChangeError::TooManyCreatingConsumers { creating, limit });
     }
     Ok(())
 }

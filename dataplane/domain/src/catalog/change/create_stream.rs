@@ -163,6 +163,7 @@ impl CreateStream {
             encryption_starts: RecentUses::default(),
             encryption_stops: RecentUses::default(),
             shards: OrdMap::new(),
+            queues: std::collections::BTreeMap::new(),
             consumers: OrdMap::new(),
             reshards: OrdMap::new(),
             open_shards: Arc::default(),

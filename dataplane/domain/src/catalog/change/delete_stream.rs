@@ -16,6 +16,10 @@ pub struct DeleteStream {
 impl DeleteStream {
     pub(super) fn apply(&self, edit: &mut CatalogEdit, _now: Timestamp) -> Result<(), ChangeError> {
         let before = edit.stream(&self.name)?;
+        if !before.queues.is_empty() {
+            let stream = self.name.clone();
+            return Err(ChangeError::StreamHasQueues { stream });
+        }
         let consumer_count = count(before.consumers.keys());
         if consumer_count > 0 && !self.enforce_consumer_deletion {
             return Err(ChangeError::StreamHasConsumers {

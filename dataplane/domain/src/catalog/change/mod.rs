@@ -9,6 +9,7 @@ mod delete_stream;
 mod encryption;
 mod merge_shards;
 mod monitoring;
+mod queues;
 mod replace_shards;
 mod reshard_operations;
 mod resource_policy;
@@ -30,6 +31,7 @@ pub use delete_stream::{DeleteStream, StreamDeleted};
 pub use encryption::{StartStreamEncryption, StopStreamEncryption};
 pub use merge_shards::MergeShards;
 pub use monitoring::{DisableEnhancedMonitoring, EnableEnhancedMonitoring};
+pub use queues::{CreateQueue, DeadLetters, DeleteQueue, UpdateQueue};
 pub use replace_shards::ReplaceShards;
 pub use reshard_operations::{BeginOperations, FinishOperations, FinishedOperation, NewOperation};
 pub use resource_policy::{DeleteResourcePolicy, PutResourcePolicy};
@@ -44,9 +46,9 @@ pub use update_shard_count::{ScaleStream, UpdateShardCount};
 use super::edit::CatalogEdit;
 use super::{ChangeError, Reshard, ReshardKind, ReshardStatus, Snapshot, Stream, StreamStatus};
 use crate::quota::OPEN_SHARDS_MAX;
-use crate::{ConsumerName, StreamName, Timestamp};
+use crate::{ConsumerName, QueueId, StreamName, Timestamp};
 
-/// A stream or consumer, as the target of tags and policies.
+/// A stream, consumer or queue, as the target of tags and policies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resource {
     Stream(StreamName),
@@ -56,6 +58,7 @@ pub enum Resource {
         /// When the consumer was registered, in seconds. Part of its ARN.
         created_secs: u64,
     },
+    Queue(QueueId),
 }
 
 macro_rules! changes {
@@ -117,6 +120,9 @@ changes! {
     DeregisterConsumer,
     /// A deregistered consumer can be removed.
     ConsumerDeleted,
+    CreateQueue,
+    UpdateQueue,
+    DeleteQueue,
     SplitShard,
     MergeShards,
     UpdateShardCount,

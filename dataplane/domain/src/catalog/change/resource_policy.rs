@@ -1,11 +1,12 @@
 //! `PutResourcePolicy` and `DeleteResourcePolicy`. The catalog stores the document unchanged; the module `access`
 //! interprets it.
 
+use super::queues::change_queue;
 use super::{CatalogEdit, Resource};
 use crate::Timestamp;
 use crate::catalog::{ChangeError, Stream};
 
-/// Sets the resource policy of a stream or consumer.
+/// Sets the resource policy of a stream, consumer or queue.
 #[derive(Clone, Debug)]
 pub struct PutResourcePolicy {
     pub resource: Resource,
@@ -18,7 +19,7 @@ impl PutResourcePolicy {
     }
 }
 
-/// Deletes the resource policy of a stream or consumer.
+/// Deletes the resource policy of a stream, consumer or queue.
 #[derive(Clone, Debug)]
 pub struct DeleteResourcePolicy {
     pub resource: Resource,
@@ -46,6 +47,9 @@ fn replace_policy(
             edit.put_stream(stream);
             Ok(before)
         }
+        Resource::Queue(id) => change_queue(edit, *id, |queue| {
+            Ok(std::mem::replace(&mut queue.resource_policy, policy))
+        }),
         Resource::Consumer {
             stream,
             consumer,

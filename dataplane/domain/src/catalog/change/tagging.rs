@@ -1,5 +1,6 @@
-//! `AddTagsToStream`, `TagResource` and the operations that remove tags. Streams and consumers have the same rules.
+//! `AddTagsToStream`, `TagResource` and the operations that remove tags. Streams, consumers and queues have the same rules.
 
+use super::queues::change_queue;
 use super::{CatalogEdit, Resource};
 use crate::Timestamp;
 use crate::catalog::{ChangeError, Stream, Tags, tags};
@@ -55,6 +56,7 @@ fn change_tags(
             change(&mut stream.tags)?;
             edit.put_stream(stream);
         }
+        Resource::Queue(id) => change_queue(edit, *id, |queue| change(&mut queue.tags))?,
         Resource::Consumer {
             stream,
             consumer,

@@ -1,0 +1,63 @@
+//! The settings of a queue. Its delivery state is replicated state, and not in the catalog.
+
+use serde::{Deserialize, Serialize};
+
+use super::Tags;
+use crate::ids::{QueueScope, QueueUid};
+use crate::{QueueId, QueueName, Timestamp};
+
+/// Delivers the records of one stream to any number of callers. It is stored with its stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Queue {
+    pub name: QueueName,
+    pub id: QueueId,
+    /// A queue with the ID and scope of an earlier one, but another UID, starts afresh.
+    pub uid: QueueUid,
+    /// A queue with the ID of an earlier one, but another scope, was restored: it continues with the earlier one's state.
+    pub scope: QueueScope,
+    pub created: Timestamp,
+    pub start: QueueStart,
+    pub attributes: QueueAttributes,
+    #[serde(default)]
+    pub tags: Tags,
+    /// The policy document as the user sent it.
+    #[serde(default)]
+    pub resource_policy: Option<String>,
+}
+
+/// The first records that a queue delivers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum QueueStart {
+    #[default]
+    Latest,
+    TrimHorizon,
+    AtTimestamp(Timestamp),
+}
+
+impl QueueStart {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Latest => "LATEST",
+            Self::TrimHorizon => "TRIM_HORIZON",
+            Self::AtTimestamp(_) => "AT_TIMESTAMP",
+        }
+    }
+}
+
+/// The settings that `UpdateQueue` changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueAttributes {
+    pub visibility_timeout_secs: u32,
+    /// A record becomes a dead letter instead of being delivered more often. `None`: it never does.
+    pub max_receive_count: Option<u32>,
+}
+
+impl Default for QueueAttributes {
+    fn default() -> Self {
+        Self {
+            visibility_timeout_secs: 30,
+            max_receive_count: Some(6),
+        }
+    }
+}

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::findings::Findings;
+use crate::key_check::KeyCheck;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
 const START: Timestamp = Timestamp::from_secs(1_700_000_000);
@@ -521,4 +522,61 @@ async fn a_closed_shard_is_asked_only_at_the_start_hourly_after_a_loss_and_while
     clock.0.fetch_add(86_400, Ordering::Relaxed);
     // The internal stream has a longer retention.
     assert_eq!(asked_in(3).await, 3);
+}
+
+/// A point with an encrypted stream of four shards, and the folder of the third. The key check lists each shard once.
+fn encrypted_site() -> (Chunked, &'static str) {
+    let mut site = Chunked::new(&[]);
+    let mut stream = Stream::clone(&site.catalog.streams[STREAM]);
+    stream.encryption = Some("alias/aws/kinesis".parse().unwrap());
+    let first = Arc::clone(&stream.shards[&ShardId::FIRST]);
+    for number in 0..4 {
+        let mut shard = (*first).clone();
+        shard.id = format!("shardId-{number:012}").parse().unwrap();
+        shard.uid = chunk(number, 0).shard;
+        let span = ShardEnd {
+            end_index: 1,
+            ..ShardEnd::default()
+        };
+        site.point.shards.insert(shard.uid, span);
+        stream.shards.insert(shard.id, Arc::new(shard));
+    }
+    let name = stream.name.clone();
+    site.catalog.streams.insert(name, Arc::new(stream));
+    (site, ChunkName::folder(chunk(2, 0).shard).leak())
+}
+
+/// Whether the check has passed, and how many shards it has listed.
+async fn check_keys(site: &Chunked, check: &mut KeyCheck, key: &str) -> (bool, u64) {
+    let (before, newest) = (site.listings(), (&site.point, &site.catalog));
+    let found = check.run(&site.bucket, newest, vec![key.to_owned()]).await;
+    (matches!(found, Ok(None)), site.listings() - before)
+}
+
+#[tokio::test]
+async fn a_failed_key_check_continues_where_it_stopped_unless_the_keys_have_changed() {
+    for (key, shards) in [("old", 2), ("new", 4)] {
+        let ((site, third), mut check) = (encrypted_site(), KeyCheck::default());
+        site.deny(Some(third));
+        assert_eq!(check_keys(&site, &mut check, "old").await, (false, 3));
+        assert_eq!(check_keys(&site, &mut check, "old").await, (false, 1));
+        site.deny(None);
+        assert_eq!(check_keys(&site, &mut check, key).await, (true, shards));
+        let next = check_keys(&site, &mut check, key).await;
+        assert_eq!(next, (true, 4), "it begins again");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_key_check_continues_where_it_stopped() {
+    let ((site, _), mut check) = (encrypted_site(), KeyCheck::default());
+    site.backend.0.set_faults(Faults {
+        delay: Duration::from_secs(2),
+        ..Faults::default()
+    });
+    let checking = check_keys(&site, &mut check, "old");
+    let in_the_third_listing = Duration::from_secs(5);
+    let interrupted = tokio::time::timeout(in_the_third_listing, checking).await;
+    assert!(interrupted.is_err());
+    assert_eq!(check_keys(&site, &mut check, "old").await, (true, 2));
 }

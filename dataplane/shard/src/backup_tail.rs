@@ -49,7 +49,7 @@ pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequ
     report.into_iter().map(with_upload).collect()
 }
 
-fn text(error: &ReadError) -> TailError {
+fn tail_error(error: &ReadError) -> TailError {
     with_causes(error).into()
 }
 
@@ -62,16 +62,19 @@ async fn confirm(
     let shard = registry
         .known(known.uid)
         .ok_or_else(|| "the pod has no replica of it".to_owned())?;
-    let mut end = shard.committed_end().await.map_err(|it| text(&it))?;
+    let mut end = shard.committed_end().await.map_err(|it| tail_error(&it))?;
     let may_rewind = end.is_closed || known.is_internal;
     // A chunk with a lost entry stops the uploads until a rewind, also if that entry has no records.
     let has_last_entry = (!may_rewind && known.is_unchanged(&end))
-        || (shard.has_end_of(&known.span).await).map_err(|it| text(&it))?;
+        || (shard.has_end_of(&known.span).await).map_err(|it| tail_error(&it))?;
     let mut continuity = known.continuity(&end, has_last_entry);
     // A take-over accepts a loss, but has no span that shows it. The leader alone would wait for a point, which waits for it.
     if may_rewind
         && known.span.end_index == 0
-        && shard.has_lost_chunks().await.map_err(|it| text(&it))?
+        && shard
+            .has_lost_chunks()
+            .await
+            .map_err(|it| tail_error(&it))?
     {
         continuity = Continuity::Rewound;
     }
@@ -79,7 +82,7 @@ async fn confirm(
     match continuity {
         Continuity::Continues => {}
         Continuity::Rewound => {
-            shard.rechunk().await.map_err(|it| text(&it))?;
+            shard.rechunk().await.map_err(|it| tail_error(&it))?;
             let start_index = end.start_index;
             (backed_up, rewind) = (0, Some(Rewind { round, start_index }));
         }
@@ -95,10 +98,10 @@ async fn confirm(
     let backed_up = backed_up.min(known.resend_from.unwrap_or(u64::MAX));
     let mut from = backed_up.max(end.start_index);
     if from < end.end_index {
-        let chunked_end = shard.chunked_end().await.map_err(|it| text(&it))?;
+        let chunked_end = shard.chunked_end().await.map_err(|it| tail_error(&it))?;
         if chunked_end > from {
             // It also passes entries that have just expired without a chunk. The start must pass them too.
-            end = shard.committed_end().await.map_err(|it| text(&it))?;
+            end = shard.committed_end().await.map_err(|it| tail_error(&it))?;
             from = chunked_end.max(end.start_index);
         }
     }
@@ -112,7 +115,7 @@ async fn confirm(
     } else if is_restored && shard.journal().visible().is_some_and(|it| it.is_empty()) {
         None
     } else {
-        (shard.checksum_before(from).await).map_err(|it| text(&it))?
+        (shard.checksum_before(from).await).map_err(|it| tail_error(&it))?
     };
     Ok((shard, from, ShardEnd { rewind, ..end }))
 }
@@ -128,7 +131,7 @@ async fn add_entries(
     let (mut without_records, mut last_checksum) = (Vec::new(), end.last_checksum);
     while next < end.end_index {
         let reading = shard.entries(next..end.end_index, READ_BYTES);
-        let entries = reading.await.map_err(|it| text(&it))?;
+        let entries = reading.await.map_err(|it| tail_error(&it))?;
         if entries
             .first()
             .is_none_or(|first| first.key().index != next)

@@ -115,9 +115,27 @@ impl Action {
         Action::from_name(parts.next()?)
     }
 
-    /// Whether the operation belongs to queues or channels, which this server does not offer.
+    /// Whether the operation belongs to queues or channels.
     pub fn is_queue_or_channel(self) -> bool {
-        self.name().contains("Queue") || self.name().contains("Channel")
+        self.name().contains("Queue") || self.is_channel()
+    }
+
+    /// Whether the operation belongs to channels, which this server does not offer.
+    pub fn is_channel(self) -> bool {
+        self.name().contains("Channel")
+    }
+
+    /// Whether the operation receives, acknowledges or restores records of a queue, or changes their visibility.
+    pub fn is_for_queue_records(self) -> bool {
+        self.name().contains("QueueRecords")
+    }
+
+    /// Whether the operation waits for records, for up to 20 seconds.
+    pub const fn is_long_poll(self) -> bool {
+        matches!(
+            self,
+            Self::ReceiveQueueRecords | Self::ReceiveDeadLetterQueueRecords
+        )
     }
 }
 
@@ -158,12 +176,9 @@ mod tests {
 
     #[test]
     fn seventeen_operations_belong_to_queues_and_channels() {
-        assert_eq!(
-            Action::ALL
-                .iter()
-                .filter(|action| action.is_queue_or_channel())
-                .count(),
-            17
-        );
+        let count = |is: fn(Action) -> bool| Action::ALL.iter().filter(|it| is(**it)).count();
+        assert_eq!(count(Action::is_queue_or_channel), 17);
+        assert_eq!(count(Action::is_channel), 5);
+        assert_eq!(count(Action::is_for_queue_records), 7);
     }
 }

@@ -18,7 +18,7 @@ macro_rules! requests {
         #[derive(Debug, Clone, PartialEq)]
         pub enum Request {
             $($action($input),)*
-            /// An operation of queues or channels. AWS has it, this server does not offer it.
+            /// An operation of channels. AWS has it, this server does not offer it.
             NotEnabled(Action),
         }
 
@@ -92,14 +92,19 @@ macro_rules! requests {
 }
 
 requests! {
+    AcknowledgeDeadLetterQueueRecords: AcknowledgeDeadLetterQueueRecordsInput => AcknowledgeDeadLetterQueueRecordsOutput,
+    AcknowledgeQueueRecords: AcknowledgeQueueRecordsInput => AcknowledgeQueueRecordsOutput,
     AddTagsToStream: AddTagsToStreamInput => (),
+    CreateQueue: CreateQueueInput => CreateQueueOutput,
     CreateStream: CreateStreamInput => (),
     DecreaseStreamRetentionPeriod: DecreaseStreamRetentionPeriodInput => (),
+    DeleteQueue: DeleteQueueInput => (),
     DeleteResourcePolicy: DeleteResourcePolicyInput => (),
     DeleteStream: DeleteStreamInput => (),
     DeregisterStreamConsumer: DeregisterStreamConsumerInput => (),
     DescribeAccountSettings: DescribeAccountSettingsInput => DescribeAccountSettingsOutput,
     DescribeLimits: DescribeLimitsInput => DescribeLimitsOutput,
+    DescribeQueue: DescribeQueueInput => DescribeQueueOutput,
     DescribeStream: DescribeStreamInput => DescribeStreamOutput,
     DescribeStreamConsumer: DescribeStreamConsumerInput => DescribeStreamConsumerOutput,
     DescribeStreamSummary: DescribeStreamSummaryInput => DescribeStreamSummaryOutput,
@@ -109,6 +114,7 @@ requests! {
     GetResourcePolicy: GetResourcePolicyInput => GetResourcePolicyOutput,
     GetShardIterator: GetShardIteratorInput => GetShardIteratorOutput,
     IncreaseStreamRetentionPeriod: IncreaseStreamRetentionPeriodInput => (),
+    ListQueues: ListQueuesInput => ListQueuesOutput,
     ListShards: ListShardsInput => ListShardsOutput,
     ListStreamConsumers: ListStreamConsumersInput => ListStreamConsumersOutput,
     ListStreams: ListStreamsInput => ListStreamsOutput,
@@ -118,8 +124,11 @@ requests! {
     PutRecord: PutRecordInput => PutRecordOutput,
     PutRecords: PutRecordsInput => PutRecordsOutput,
     PutResourcePolicy: PutResourcePolicyInput => (),
+    ReceiveDeadLetterQueueRecords: ReceiveDeadLetterQueueRecordsInput => ReceiveDeadLetterQueueRecordsOutput,
+    ReceiveQueueRecords: ReceiveQueueRecordsInput => ReceiveQueueRecordsOutput,
     RegisterStreamConsumer: RegisterStreamConsumerInput => RegisterStreamConsumerOutput,
     RemoveTagsFromStream: RemoveTagsFromStreamInput => (),
+    RestoreDeadLetterQueueRecords: RestoreDeadLetterQueueRecordsInput => RestoreDeadLetterQueueRecordsOutput,
     SplitShard: SplitShardInput => (),
     StartStreamEncryption: StartStreamEncryptionInput => (),
     StopStreamEncryption: StopStreamEncryptionInput => (),
@@ -127,7 +136,10 @@ requests! {
     TagResource: TagResourceInput => (),
     UntagResource: UntagResourceInput => (),
     UpdateAccountSettings: UpdateAccountSettingsInput => UpdateAccountSettingsOutput,
+    UpdateDeadLetterQueueRecordsVisibility: UpdateDeadLetterQueueRecordsVisibilityInput => UpdateDeadLetterQueueRecordsVisibilityOutput,
     UpdateMaxRecordSize: UpdateMaxRecordSizeInput => (),
+    UpdateQueue: UpdateQueueInput => UpdateQueueOutput,
+    UpdateQueueRecordsVisibility: UpdateQueueRecordsVisibilityInput => UpdateQueueRecordsVisibilityOutput,
     UpdateShardCount: UpdateShardCountInput => UpdateShardCountOutput,
     UpdateStreamMode: UpdateStreamModeInput => (),
     UpdateStreamRecordDistributionStrategy: UpdateStreamRecordDistributionStrategyInput => (),

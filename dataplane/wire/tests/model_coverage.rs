@@ -48,7 +48,7 @@ fn every_operation_of_the_model_is_covered() {
             comparison.differs(format!("{name} unknown operation"));
             continue;
         };
-        if action.is_queue_or_channel() {
+        if action.is_channel() {
             assert!(schema::input(action).is_none(), "{name} is not offered");
             continue;
         }

@@ -84,8 +84,12 @@ macro_rules! check_answers {
 #[test]
 fn responses_round_trip_through_both_codecs() {
     let checked = check_answers![
+        AcknowledgeDeadLetterQueueRecordsInput,
+        AcknowledgeQueueRecordsInput,
+        CreateQueueInput,
         DescribeAccountSettingsInput,
         DescribeLimitsInput,
+        DescribeQueueInput,
         DescribeStreamConsumerInput,
         DescribeStreamInput,
         DescribeStreamSummaryInput,
@@ -94,6 +98,7 @@ fn responses_round_trip_through_both_codecs() {
         GetRecordsInput,
         GetResourcePolicyInput,
         GetShardIteratorInput,
+        ListQueuesInput,
         ListShardsInput,
         ListStreamConsumersInput,
         ListStreamsInput,
@@ -101,9 +106,15 @@ fn responses_round_trip_through_both_codecs() {
         ListTagsForStreamInput,
         PutRecordInput,
         PutRecordsInput,
+        ReceiveDeadLetterQueueRecordsInput,
+        ReceiveQueueRecordsInput,
         RegisterStreamConsumerInput,
+        RestoreDeadLetterQueueRecordsInput,
         SubscribeToShardInput,
         UpdateAccountSettingsInput,
+        UpdateDeadLetterQueueRecordsVisibilityInput,
+        UpdateQueueInput,
+        UpdateQueueRecordsVisibilityInput,
         UpdateShardCountInput,
         UpdateStreamWarmThroughputInput,
     ];

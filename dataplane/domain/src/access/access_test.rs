@@ -564,3 +564,45 @@ fn a_rule_for_tables_covers_their_indexes_but_no_streams() {
         assert_eq!(allowed, expected, "{action} on {resource}");
     }
 }
+
+#[test]
+fn a_rule_for_a_stream_covers_its_queues_in_the_own_account() {
+    let queue = "arn:aws:kinesis:us-east-1:111122223333:queue/1";
+    let reason = |caller: &Caller, stream: &str| {
+        let decided = decide_for_queue(caller, "kinesis:DeleteQueue", queue, Some(stream), None);
+        decided.err().map(|denial| denial.reason)
+    };
+    let of_orders = || rules(&[(&["kinesis:Delete*"], &["orders"])]);
+    assert_eq!(reason(&owner(of_orders()), STREAM), None);
+    assert_eq!(
+        reason(&owner(of_orders()), &STREAM.replace("orders", "other")),
+        Some(DenialReason::NoIdentityPolicy)
+    );
+    assert_eq!(
+        reason(&stranger(of_orders()), STREAM),
+        Some(DenialReason::NoResourcePolicy)
+    );
+    assert!(of_orders().allow_somewhere("kinesis:DeleteQueue"));
+    assert!(!of_orders().allow_somewhere("kinesis:DescribeQueue"));
+}
+
+#[test]
+fn the_policy_of_a_queue_allows_only_work_on_records_to_named_principals() {
+    let account = r#"{"AWS": "444455556666"}"#;
+    for (effect, principal, action, is_valid) in [
+        ("Allow", account, "kinesis:ReceiveQueueRecords", true),
+        ("Allow", account, "kinesis:DeleteQueue", false),
+        ("Allow", account, "kinesis:*", false),
+        ("Allow", r#""*""#, "kinesis:DescribeQueue", false),
+        (
+            "Allow",
+            r#"{"Service": "s"}"#,
+            "kinesis:DescribeQueue",
+            false,
+        ),
+        ("Deny", r#""*""#, "kinesis:DeleteQueue", true),
+    ] {
+        let checked = policy(&statement(effect, principal, action)).check_for_queue();
+        assert_eq!(checked.is_ok(), is_valid, "{effect} {principal} {action}");
+    }
+}

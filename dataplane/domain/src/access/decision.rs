@@ -41,10 +41,25 @@ pub fn decide(
     resource_arn: &str,
     policy: Option<&ResourcePolicy>,
 ) -> Result<(), Denial> {
+    decide_for_queue(caller, action, resource_arn, None, policy)
+}
+
+/// As [`decide`]. The ARN of a queue does not contain its stream, so the caller's permissions also allow the action if they
+/// allow it on `stream_arn`. `policy` is that of the queue: the policy of a stream does not cover its queues.
+pub fn decide_for_queue(
+    caller: &Caller,
+    action: &str,
+    resource_arn: &str,
+    stream_arn: Option<&str>,
+    policy: Option<&ResourcePolicy>,
+) -> Result<(), Denial> {
     let decision = policy.map_or(PolicyDecision::NoMatch, |policy| {
         policy.decision(caller, action, resource_arn)
     });
-    let allowed_by_permissions = || caller.permissions().allow(action, resource_arn);
+    let allowed_by_permissions = || {
+        let allow = |arn| caller.permissions().allow(action, arn);
+        allow(resource_arn) || stream_arn.is_some_and(allow)
+    };
     let is_own_account =
         account_of(resource_arn).is_none_or(|account| account == caller.account().as_str());
     let reason = match decision {

@@ -1,5 +1,5 @@
-//! Authorization: an access key's permissions, the resource policies of streams and consumers, and the function that
-//! decides from both.
+//! Authorization: an access key's permissions, the resource policies of streams, consumers and queues, and the function
+//! that decides from both.
 //!
 //! ```text
 //! Caller { account, user ARN, Permissions } ─┐
@@ -28,7 +28,7 @@ mod resource;
 pub use action::{ActionPattern, InvalidActionPattern};
 pub use caller::{Caller, InvalidUserArn, UserArn};
 pub use condition::InvalidCondition;
-pub use decision::{Denial, DenialReason, decide};
+pub use decision::{Denial, DenialReason, decide, decide_for_queue};
 pub use permissions::{InvalidRule, Permissions, Rule};
 pub use policy::{InvalidPolicy, POLICY_BYTES_MAX, ResourcePolicy};
 pub use principal::{InvalidPrincipal, without_partition};

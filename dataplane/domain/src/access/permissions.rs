@@ -51,8 +51,12 @@ impl Rule {
         })
     }
 
-    fn allows(&self, action: &str, resource_arn: &str) -> bool {
+    fn has_action(&self, action: &str) -> bool {
         self.actions.iter().any(|pattern| pattern.matches(action))
+    }
+
+    fn allows(&self, action: &str, resource_arn: &str) -> bool {
+        self.has_action(action)
             && self
                 .resources
                 .iter()
@@ -81,6 +85,12 @@ impl Permissions {
     /// Whether everything is allowed, including future actions.
     pub fn are_unlimited(&self) -> bool {
         self.rules.is_none()
+    }
+
+    /// Whether an action is allowed on at least one resource, which need not exist.
+    pub fn allow_somewhere(&self, action: &str) -> bool {
+        let rules = self.rules.as_ref();
+        rules.is_none_or(|rules| rules.iter().any(|rule| rule.has_action(action)))
     }
 
     /// Whether an action, such as `kinesis:PutRecord`, is allowed on the resource.

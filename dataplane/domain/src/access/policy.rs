@@ -15,6 +15,18 @@ use super::{ActionPattern, Caller, InvalidActionPattern, InvalidResourcePattern,
 /// (<https://docs.aws.amazon.com/streams/latest/dev/resource-based-policy-examples.html>: 20 KB).
 pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 
+/// The actions that the policy of a queue can allow.
+const QUEUE_ACTIONS: [&str; 8] = [
+    "kinesis:AcknowledgeDeadLetterQueueRecords",
+    "kinesis:AcknowledgeQueueRecords",
+    "kinesis:DescribeQueue",
+    "kinesis:ReceiveDeadLetterQueueRecords",
+    "kinesis:ReceiveQueueRecords",
+    "kinesis:RestoreDeadLetterQueueRecords",
+    "kinesis:UpdateDeadLetterQueueRecordsVisibility",
+    "kinesis:UpdateQueueRecordsVisibility",
+];
+
 /// The text is not a policy that the server can enforce.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPolicy {
@@ -49,6 +61,12 @@ pub enum InvalidPolicy {
         statement: StatementName,
         kind: String,
     },
+    #[error("the policy of a queue cannot allow '{0}': name any of {actions}", actions = QUEUE_ACTIONS.join(", "))]
+    QueueAction(String),
+    #[error(
+        "the policy of a queue cannot allow '*' or a service as principal: name accounts, users or roles"
+    )]
+    QueuePrincipal,
     /// A part of a statement is invalid.
     #[error("{statement}: {error}")]
     Part {
@@ -136,6 +154,27 @@ impl ResourcePolicy {
         Ok(Self {
             statements: statements.collect::<Result<_, _>>()?,
         })
+    }
+
+    /// Checks the restrictions of AWS on what the policy of a queue allows.
+    pub fn check_for_queue(&self) -> Result<(), InvalidPolicy> {
+        let is_named =
+            |it: &Principal| matches!(it, Principal::Account(_) | Principal::Identity(_));
+        let statements = self.statements.iter();
+        for statement in statements.filter(|it| it.effect == EffectDocument::Allow) {
+            if !statement.principals.iter().all(is_named) {
+                return Err(InvalidPolicy::QueuePrincipal);
+            }
+            for action in statement.actions.iter().map(ToString::to_string) {
+                if !QUEUE_ACTIONS
+                    .iter()
+                    .any(|it| it.eq_ignore_ascii_case(&action))
+                {
+                    return Err(InvalidPolicy::QueueAction(action));
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn decision(

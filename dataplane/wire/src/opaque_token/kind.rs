@@ -16,6 +16,10 @@ pub enum TokenKind {
     ConsoleSession = 5,
     /// The session token of temporary credentials.
     RoleSession = 6,
+    /// `ReceiptHandle` of a queue's record.
+    ReceiptHandle = 7,
+    /// `NextToken` of `ListQueues`.
+    ListQueues = 8,
 }
 
 impl TokenKind {
@@ -23,7 +27,9 @@ impl TokenKind {
     pub const fn chars_max(self) -> usize {
         match self {
             Self::ShardIterator => 512,
-            Self::ListStreams
+            Self::ReceiptHandle => 1024,
+            Self::ListQueues
+            | Self::ListStreams
             | Self::ListShards
             | Self::ListStreamConsumers
             | Self::ConsoleSession

@@ -4,6 +4,10 @@
 //! table follows the service, and a comment says so. AWS prints the values of an enum in the order of a Java hash table
 //! with 32 buckets. That order was recorded for iterator types, stream modes and metrics.
 
+mod queues;
+
+pub(crate) use queues::*;
+
 use super::{Length, Pattern, Shape, Structured};
 use crate::shapes::{
     ChildShard, Consumer, ConsumerDescription, EnhancedMetrics, HashKeyRange,

@@ -1,0 +1,9 @@
+//! `DeleteQueue`: deletes a queue, but not the records of its stream.
+
+use crate::structure::structure;
+
+structure! {
+    DeleteQueueInput {
+        queue_arn: String = "QueueARN": QUEUE_ARN,
+    }
+}

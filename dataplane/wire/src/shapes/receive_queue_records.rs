@@ -1,0 +1,19 @@
+//! `ReceiveQueueRecords`: waits for visible records and returns up to 10.
+
+use crate::shapes::QueueRecord;
+use crate::structure::structure;
+
+structure! {
+    ReceiveQueueRecordsInput {
+        queue_arn: String = "QueueARN": QUEUE_ARN,
+        limit: Option<i32> = "Limit": RECEIVE_QUEUE_RECORDS_INPUT_LIMIT,
+        wait_time_seconds: Option<i32> = "WaitTimeSeconds": RECEIVE_QUEUE_RECORDS_WAIT_TIME_SECONDS,
+        visibility_timeout_seconds: Option<i32> = "VisibilityTimeoutSeconds": VISIBILITY_TIMEOUT_SECONDS,
+    }
+}
+
+structure! {
+    ReceiveQueueRecordsOutput {
+        queue_records: Vec<QueueRecord> = "QueueRecords": QUEUE_RECORD_LIST,
+    }
+}

@@ -1,4 +1,5 @@
-//! The memory of records that consumers have not received yet: `GetRecords` responses, and events of subscriptions.
+//! The memory of records that consumers have not received yet: responses of `GetRecords` and of queues, and events of
+//! subscriptions.
 //!
 //! As it fills, reads get smaller. So consumers that stall slow the others down, but do not stop them.
 
@@ -40,7 +41,7 @@ impl ResponseBudget {
         }
     }
 
-    /// How much of `wanted` a `GetRecords` may read.
+    /// How much of `wanted` a `GetRecords` or a receive may read.
     pub(crate) fn read_limit(&self, wanted: usize) -> usize {
         self.limit(wanted, self.unsent.load(Relaxed))
     }

@@ -9,6 +9,7 @@ use anabranch_consumers::{ConsumerLag, LagCache, measure};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
 use anabranch_process::{Clock, Entropy};
+use anabranch_queues::Queues;
 use anabranch_shard_api::{KeyFile, ShardClient, StateClient, StateError};
 use anabranch_wire::{ApiError, ErrorKind};
 
@@ -27,7 +28,7 @@ pub struct Services {
     pub pipes: Option<Arc<dyn PipeCatalog>>,
     /// The open `SubscribeToShard` streams of this process.
     pub subscriptions: Arc<Subscriptions>,
-    /// Encrypts and decrypts shard iterators and page tokens.
+    /// Encrypts and decrypts shard iterators, page tokens and receipt handles.
     pub token_key: Arc<TokenKeys>,
     /// The keys for encryption at rest.
     pub keys: Arc<KeyFile>,
@@ -38,6 +39,8 @@ pub struct Services {
     pub shards: Arc<dyn ShardClient>,
     /// Access to the state that internal streams replicate.
     pub states: Arc<dyn StateClient>,
+    /// Delivers the records of queues.
+    pub queues: Arc<Queues>,
     /// The lag of all consumers, for the console.
     pub lags: LagCache,
     /// Whether clients can use the DynamoDB API.

@@ -1,4 +1,4 @@
-//! The keys of shard iterators, page tokens, console sessions and temporary credentials, and their rotation.
+//! The keys of shard iterators, page tokens, receipt handles, console sessions and temporary credentials, and their rotation.
 //!
 //! A mounted Secret changes in each gateway at another time. So a new key opens tokens at once, and seals them only after
 //! a delay in which the other gateways get it too.

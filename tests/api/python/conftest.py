@@ -6,6 +6,7 @@ import contextlib
 
 import pytest
 
+from api.python.queue_client import Queue
 from harness import kinesis as k
 from harness.server import Server
 from harness.wire import Wire
@@ -102,3 +103,30 @@ def make_consumer(kinesis):
         return consumer_arn
 
     return make
+
+
+@pytest.fixture
+def on_demand(make_stream) -> str:
+    """An ACTIVE on-demand stream, as `CreateQueue` needs it."""
+    return make_stream(StreamModeDetails={"StreamMode": "ON_DEMAND"})
+
+
+@pytest.fixture
+def make_queue(kinesis, make_stream):
+    """Make an ACTIVE queue on a stream; the test's queues are deleted before its streams."""
+    made = []
+
+    def make(stream_name: str, **settings) -> Queue:
+        made.append(Queue.create(kinesis, stream_name, **settings))
+        return made[-1]
+
+    yield make
+    for queue in made:
+        with contextlib.suppress(kinesis.exceptions.ResourceNotFoundException):
+            queue.delete()
+
+
+@pytest.fixture
+def queue(make_queue, on_demand) -> Queue:
+    """An ACTIVE queue with the default attributes on an empty stream."""
+    return make_queue(on_demand)

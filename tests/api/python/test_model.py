@@ -13,22 +13,22 @@ from harness import kinesis as k
 
 SESSION = boto3.session.Session()
 MODEL = SESSION.client("kinesis", region_name="us-east-1", aws_access_key_id="a", aws_secret_access_key="b").meta.service_model
-NOT_HERE = re.compile("Queue|Channel")
+NOT_HERE = re.compile("Channel")
 ACTIONS = sorted(name for name in MODEL.operation_names if not NOT_HERE.search(name))
 
 ARN = k.stream_arn("no-such")
 VALID = {
     "StreamName": "no-such", "StreamARN": ARN, "ResourceARN": ARN, "ConsumerARN": ARN + "/consumer/c:1700000000",
     "StreamId": "abcdefghij0123456789-abc", "ShardId": "shardId-000000000000", "ConsumerName": "c", "KeyId": "alias/k",
-    "EncryptionType": "KMS",
+    "EncryptionType": "KMS", "QueueARN": ARN.replace(":stream/", ":queue/"),
     "PartitionKey": "a", "Data": "ZA==", "NewStartingHashKey": "1", "ShardToSplit": "0", "ShardToMerge": "0",
     "AdjacentShardToMerge": "1", "ShardIterator": "i", "Policy": "{}", "Tags": {"a": "b"}, "TagKeys": ["a"],
     "ExplicitHashKey": "1", "SequenceNumberForOrdering": "1", "StartingSequenceNumber": "1", "SequenceNumber": "1",
 }  # fmt: skip
 
 
-def test_forty_operations_are_expected():
-    assert len(ACTIONS) == 40, "the model has other operations than this release knows: cover or list them"
+def test_52_operations_are_expected():
+    assert len(ACTIONS) == 52, "the model has other operations than this release knows: cover or list them"
 
 
 def valid(name, shape):
@@ -108,6 +108,11 @@ def violations(shape):
     elif shape.type_name == "list":
         if limits.get("min", 0) > 0:
             yield [], f"Member must have length greater than or equal to {limits['min']}"
+        if "max" in limits and shape.name.endswith("RequestEntryList"):
+            yield (
+                [valid("", shape.member)] * (limits["max"] + 1),
+                f"Member must have length less than or equal to {limits['max']}",
+            )
     elif shape.type_name == "map":
         if limits.get("min", 0) > 0:
             yield {}, f"Member must have length greater than or equal to {limits['min']}"

@@ -276,17 +276,24 @@ def test_deeply_nested_documents_do_no_harm(wire, server):
     assert server.running()
 
 
-QUEUES_AND_CHANNELS = [
-    "AcknowledgeDeadLetterQueueRecords", "AcknowledgeQueueRecords", "CreateChannel", "CreateQueue", "DeleteChannel",
-    "DeleteQueue", "DescribeChannel", "DescribeQueue", "ListChannels", "ListQueues", "ReceiveDeadLetterQueueRecords",
-    "ReceiveQueueRecords", "RestoreDeadLetterQueueRecords", "UpdateChannel", "UpdateDeadLetterQueueRecordsVisibility",
-    "UpdateQueue", "UpdateQueueRecordsVisibility",
+@pytest.mark.parametrize("action", ["CreateChannel", "DeleteChannel", "DescribeChannel", "ListChannels", "UpdateChannel"])
+def test_channels_are_not_enabled(wire, action):
+    for codec in (wire.json, wire.cbor):
+        message = f"{action} is not enabled for this account in this region."
+        assert codec(action, {}).error == (400, "InvalidArgumentException", message)
+
+
+ON_A_QUEUE = [
+    "AcknowledgeDeadLetterQueueRecords", "AcknowledgeQueueRecords", "DeleteQueue", "DescribeQueue",
+    "ReceiveDeadLetterQueueRecords", "ReceiveQueueRecords", "RestoreDeadLetterQueueRecords",
+    "UpdateDeadLetterQueueRecordsVisibility", "UpdateQueue", "UpdateQueueRecordsVisibility",
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize("action", QUEUES_AND_CHANNELS)
-def test_queues_and_channels_are_refused_politely(wire, action):
+@pytest.mark.parametrize("action", ON_A_QUEUE)
+@pytest.mark.parametrize("queue_id", ["0" * 32, "hbr0ptoeikgx8jfu1"])
+def test_an_unknown_queue_is_not_found_in_both_codecs(wire, action, queue_id):
+    arn = f"arn:aws:kinesis:us-east-1:000000000000:queue/{queue_id}"
+    request = {"QueueARN": arn, "QueueAttributes": {}, "Entries": [{"ReceiptHandle": "h", "VisibilityTimeoutSeconds": 0}]}
     for codec in (wire.json, wire.cbor):
-        status, kind, _ = codec(action, {}).error
-        assert status == 400
-        assert kind in ("UnknownOperationException", "AccessDeniedException", "ValidationException", "InvalidArgumentException")
+        assert codec(action, request).error == (400, "ResourceNotFoundException", f"Queue {arn} not found.")

@@ -219,14 +219,23 @@ mod tests {
         );
         let (store, clock) = (Arc::new(MemoryStore::new()), Arc::new(SystemClock));
         let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
+        let catalog = Arc::new(catalog.expect("opened"));
+        let entropy = Arc::new(SystemEntropy::new());
         let services = Services {
-            catalog: Arc::new(catalog.expect("opened")),
+            queues: anabranch_queues::Queues::new(
+                catalog.clone(),
+                shards.clone(),
+                shards.clone(),
+                clock.clone(),
+                entropy.clone(),
+            ),
+            catalog,
             pipes: None,
             subscriptions: Subscriptions::new(1),
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             keys: Arc::new(KeyFile::none()),
             clock,
-            entropy: Arc::new(SystemEntropy::new()),
+            entropy,
             metrics: Metrics::register(&prometheus::Registry::new()).expect("registered"),
             states: shards.clone(),
             shards,

@@ -23,7 +23,7 @@ const STALL_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct AdmittedBody {
     pub bytes: Bytes,
-    /// Held until the response is ready.
+    /// Held until the response is ready. A long poll drops it, with the bytes, before it waits.
     pub _permit: BodyPermit,
 }
 

@@ -167,13 +167,18 @@ impl Gateway {
         let (action, codec) =
             protocol::classify(head, &admitted.bytes).map_err(or_other_service)?;
         summary.action = Some(action);
-        self.act(parts, (action, codec), &admitted.bytes, invocation)
-            .await
-            .map(|output| (codec, output))
-            .map_err(|error| {
-                summary.error = Some(error.kind);
-                protocol::Response::error(codec, &error)
-            })
+        let mut refuse = |error: ApiError| {
+            summary.error = Some(error.kind);
+            protocol::Response::error(codec, &error)
+        };
+        let decoded = self.decode(parts, (action, codec), &admitted.bytes);
+        let (caller, request) = decoded.map_err(&mut refuse)?;
+        if action.is_long_poll() {
+            // Waiting callers would use up the budget. Their requests do not borrow from the body.
+            drop((plain, admitted));
+        }
+        let output = self.act(&caller, codec, request, invocation).await;
+        Ok((codec, output.map_err(refuse)?))
     }
 
     /// Responds to a call of another service. The signature covers the body as it was sent.
@@ -223,20 +228,33 @@ impl Gateway {
         aws_services::execute(&self.services, &caller, call, body).await
     }
 
-    async fn act(
+    /// Verifies the signature of a request, then its types and constraints.
+    fn decode(
         &self,
         parts: &Parts,
         (action, codec): (Action, Codec),
         body: &Bytes,
-        invocation: Option<Invocation<'_>>,
-    ) -> Result<operations::OperationOutput, ApiError> {
+    ) -> Result<(Caller, anabranch_wire::Request), ApiError> {
         let document = document(parts, body)?;
         let caller = self
             .authenticator
             .authenticate(Service::Kinesis, parts, body, self.services.now())
             .map_err(|refusal| protocol::signature_refusal(codec, &document, refusal))?;
-        let request = decode_within(action, codec, &document, self.bounds)?;
-        match operations::dispatch(&self.services, &caller, codec, request, invocation).await? {
+        Ok((
+            caller,
+            decode_within(action, codec, &document, self.bounds)?,
+        ))
+    }
+
+    async fn act(
+        &self,
+        caller: &Caller,
+        codec: Codec,
+        request: anabranch_wire::Request,
+        invocation: Option<Invocation<'_>>,
+    ) -> Result<operations::OperationOutput, ApiError> {
+        let action = request.action();
+        match operations::dispatch(&self.services, caller, codec, request, invocation).await? {
             operations::OperationOutput::Body(bytes) if action == Action::GetRecords => {
                 let counted = self.services.responses.admit(bytes);
                 let counted = counted.ok_or_else(|| self.throttled("responses"))?;

@@ -1,15 +1,17 @@
 //! Prometheus metrics of the gateway. Stream metrics have the meaning of the corresponding CloudWatch metrics.
 //!
 //! Each component has a typed struct, without globals. Label values are operation names, error names or names of
-//! existing streams, so their number is bounded. The series of deleted streams are removed.
+//! existing streams and queues, so their number is bounded. The series of deleted ones are removed.
 //! Source: <https://docs.aws.amazon.com/streams/latest/dev/monitoring-with-cloudwatch.html>
 
 mod clients;
+mod queues;
 mod requests;
 mod streams;
 
 pub(crate) use clients::ClientMetrics;
 use prometheus::Registry;
+pub(crate) use queues::DeliveryMetrics;
 pub(crate) use requests::RequestMetrics;
 pub(crate) use streams::StreamMetrics;
 
@@ -20,6 +22,8 @@ pub struct Metrics {
     pub requests: RequestMetrics,
     /// The basic, stream-level metrics of CloudWatch.
     pub streams: StreamMetrics,
+    /// What callers receive from queues and acknowledge.
+    pub queues: DeliveryMetrics,
     /// Metrics that clients send to CloudWatch.
     pub clients: ClientMetrics,
 }
@@ -29,6 +33,7 @@ impl Metrics {
         Ok(Self {
             requests: RequestMetrics::register(registry)?,
             streams: StreamMetrics::register(registry)?,
+            queues: DeliveryMetrics::register(registry)?,
             clients: ClientMetrics::register(registry)?,
         })
     }

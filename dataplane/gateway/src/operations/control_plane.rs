@@ -6,16 +6,21 @@ use bytes::Bytes;
 
 use crate::services::Services;
 
-/// `writes` commit a change to the catalog. `reads` use the newest snapshot.
+/// `writes` commit a change to the catalog. `reads` use the newest snapshot. `state_reads` also wait for replicated state.
 macro_rules! control_plane {
     (
         $services:ident, $caller:ident, $codec:ident, $request:ident;
         writes: $($write:ident => $write_module:ident,)*;
+        state_reads: $($state_read:ident => $state_read_module:ident,)*;
         reads: $($read:ident => $read_module:ident,)*
     ) => {
         match $request {
             $(Request::$write(input) => {
                 let output = super::$write_module::execute($services, $caller, input).await?;
+                Ok(ControlPlaneOutcome::Completed(encode($codec, &output)))
+            })*
+            $(Request::$state_read(input) => {
+                let output = super::$state_read_module::execute($services, $caller, input).await?;
                 Ok(ControlPlaneOutcome::Completed(encode($codec, &output)))
             })*
             $(Request::$read(input) => {
@@ -48,8 +53,10 @@ pub(crate) async fn execute(
         services, caller, codec, request;
         writes:
             AddTagsToStream => add_tags_to_stream,
+            CreateQueue => create_queue,
             CreateStream => create_stream,
             DecreaseStreamRetentionPeriod => decrease_stream_retention_period,
+            DeleteQueue => delete_queue,
             DeleteResourcePolicy => delete_resource_policy,
             DeleteStream => delete_stream,
             DeregisterStreamConsumer => deregister_stream_consumer,
@@ -67,10 +74,14 @@ pub(crate) async fn execute(
             UntagResource => untag_resource,
             UpdateAccountSettings => update_account_settings,
             UpdateMaxRecordSize => update_max_record_size,
+            UpdateQueue => update_queue,
             UpdateShardCount => update_shard_count,
             UpdateStreamMode => update_stream_mode,
             UpdateStreamRecordDistributionStrategy => update_stream_record_distribution_strategy,
             UpdateStreamWarmThroughput => update_stream_warm_throughput,;
+        state_reads:
+            DescribeQueue => describe_queue,
+            ListQueues => list_queues,;
         reads:
             DescribeAccountSettings => describe_account_settings,
             DescribeLimits => describe_limits,

@@ -1,4 +1,4 @@
-//! `DeleteResourcePolicy`: deletes the resource policy of a stream or consumer.
+//! `DeleteResourcePolicy`: deletes the resource policy of a stream, consumer or queue.
 
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::DeleteResourcePolicy;

@@ -40,9 +40,9 @@ fn summarize(account: &Account, stream: &Stream) -> StreamDescriptionSummary {
         consumer_count: Some(render::count(stream.consumers.len())),
         warm_throughput: stream.warm_throughput_mibps.map(render::warm_throughput),
         max_record_size_in_kib: Some(render::number(stream.max_record_size_kib)),
-        // This server does not support queues and channels.
+        // This server does not support channels.
         channel_count: Some(0),
         record_distribution_strategy: Some(stream.record_distribution.as_str().to_owned()),
-        queue_count: Some(0),
+        queue_count: Some(render::count(stream.queues.len())),
     }
 }

@@ -9,7 +9,10 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::control_plane::{self, ControlPlaneOutcome};
-use super::{get_records, get_shard_iterator, put_record, put_records, subscribe_to_shard};
+use super::{
+    get_records, get_shard_iterator, put_record, put_records, receive_queue_records,
+    settle_queue_records, subscribe_to_shard,
+};
 use crate::audit::AuditedCall;
 use crate::fanout::EventStream;
 use crate::http::is_read_only;
@@ -74,8 +77,8 @@ fn is_audited(action: Action) -> bool {
     let is_for_records = matches!(
         action,
         Action::PutRecord | Action::PutRecords | Action::GetRecords | Action::SubscribeToShard
-    );
-    !is_for_records && !action.is_queue_or_channel() && !is_read_only(action.name())
+    ) || action.is_for_queue_records();
+    !is_for_records && !action.is_channel() && !is_read_only(action.name())
 }
 
 async fn execute(
@@ -107,12 +110,74 @@ async fn execute(
         Request::SubscribeToShard(input) => subscribe_to_shard::execute(services, codec, input)
             .await
             .map(OperationOutput::EventStream),
+        request if request.action().is_for_queue_records() => {
+            // Boxed, so that the futures of puts do not grow.
+            let body = Box::pin(execute_for_queue(services, codec, request)).await?;
+            Ok(OperationOutput::Body(body))
+        }
         request => match control_plane::execute(services, caller, codec, request).await? {
             ControlPlaneOutcome::Completed(body) => Ok(OperationOutput::Body(body)),
-            ControlPlaneOutcome::DataPlane(request) => {
-                tracing::error!(action = %request.action(), "operation not implemented");
-                Err(ApiError::bare(ErrorKind::InternalFailure))
-            }
+            ControlPlaneOutcome::DataPlane(request) => Err(not_implemented(&request)),
         },
+    }
+}
+
+async fn execute_for_queue(
+    services: &Services,
+    codec: Codec,
+    request: Request,
+) -> Result<Bytes, ApiError> {
+    match request {
+        Request::ReceiveQueueRecords(input) => {
+            receive_queue_records::execute(services, codec, input).await
+        }
+        Request::ReceiveDeadLetterQueueRecords(input) => {
+            receive_queue_records::execute_for_dead_letters(services, codec, input).await
+        }
+        Request::AcknowledgeQueueRecords(input) => {
+            settle_queue_records::acknowledge(services, codec, input).await
+        }
+        Request::AcknowledgeDeadLetterQueueRecords(input) => {
+            settle_queue_records::acknowledge_dead_letters(services, codec, input).await
+        }
+        Request::RestoreDeadLetterQueueRecords(input) => {
+            settle_queue_records::restore_dead_letters(services, codec, input).await
+        }
+        Request::UpdateQueueRecordsVisibility(input) => {
+            settle_queue_records::update_visibility(services, codec, input).await
+        }
+        Request::UpdateDeadLetterQueueRecordsVisibility(input) => {
+            settle_queue_records::update_dead_letter_visibility(services, codec, input).await
+        }
+        request => Err(not_implemented(&request)),
+    }
+}
+
+fn not_implemented(request: &Request) -> ApiError {
+    tracing::error!(action = %request.action(), "operation not implemented");
+    ApiError::bare(ErrorKind::InternalFailure)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_the_queue_operations_only_changes_of_queues_are_audited_and_only_lookups_are_read_only() {
+        let those = |is: fn(Action) -> bool| {
+            let of_queues = Action::ALL.iter().filter(|it| it.name().contains("Queue"));
+            of_queues
+                .filter(|it| is(**it))
+                .map(|it| it.name())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            those(is_audited),
+            ["CreateQueue", "DeleteQueue", "UpdateQueue"]
+        );
+        assert_eq!(
+            those(|it| is_read_only(it.name())),
+            ["DescribeQueue", "ListQueues"]
+        );
     }
 }

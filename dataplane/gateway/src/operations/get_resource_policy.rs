@@ -1,4 +1,4 @@
-//! `GetResourcePolicy`: returns the resource policy of a stream or consumer.
+//! `GetResourcePolicy`: returns the resource policy of a stream, consumer or queue.
 
 use anabranch_domain::access::Caller;
 use anabranch_wire::ApiError;
@@ -18,6 +18,7 @@ pub(crate) fn execute(
 ) -> Result<GetResourcePolicyOutput, ApiError> {
     let policy = match addressing::resource(&services.snapshot(), &input.resource_arn)? {
         Resource::Stream(stream) => stream.resource_policy.clone(),
+        Resource::Queue(queue) => queue.resource_policy,
         Resource::Consumer(found) => found.consumer.resource_policy.clone(),
     };
     Ok(GetResourcePolicyOutput {

@@ -1,4 +1,4 @@
-//! `ListTagsForResource`: lists all tags of a stream or consumer.
+//! `ListTagsForResource`: lists all tags of a stream, consumer or queue.
 
 use anabranch_domain::access::Caller;
 use anabranch_wire::ApiError;
@@ -15,6 +15,7 @@ pub(crate) fn execute(
 ) -> Result<ListTagsForResourceOutput, ApiError> {
     let tags = match addressing::resource(&services.snapshot(), &input.resource_arn)? {
         Resource::Stream(stream) => render::tags(&stream.tags),
+        Resource::Queue(queue) => render::tags(&queue.tags),
         Resource::Consumer(found) => render::tags(&found.consumer.tags),
     };
     Ok(ListTagsForResourceOutput { tags: Some(tags) })

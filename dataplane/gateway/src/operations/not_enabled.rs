@@ -1,5 +1,5 @@
-//! The operations of queues and channels, which this server does not support. Returns the error of an AWS account where
-//! they are not enabled.
+//! The operations of channels, which this server does not support. Returns the error of an AWS account where they are not
+//! enabled.
 
 use anabranch_wire::{Action, ApiError, ErrorKind};
 

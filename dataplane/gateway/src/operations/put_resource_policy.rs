@@ -1,4 +1,4 @@
-//! `PutResourcePolicy`: sets the resource policy of a stream or consumer.
+//! `PutResourcePolicy`: sets the resource policy of a stream, consumer or queue.
 
 use anabranch_domain::access::{Caller, InvalidPolicy, ResourcePolicy};
 use anabranch_domain::catalog::PutResourcePolicy;
@@ -8,10 +8,16 @@ use anabranch_wire::shapes::PutResourcePolicyInput;
 use crate::request::{addressing, change, errors};
 use crate::services::Services;
 
-/// Refuses policies that the server cannot enforce.
+/// Refuses policies that the server cannot enforce, and those that AWS does not allow for a queue.
 fn validate(input: &PutResourcePolicyInput) -> Result<(), ApiError> {
-    match ResourcePolicy::parse(&input.policy) {
-        Ok(_) => Ok(()),
+    let checked = ResourcePolicy::parse(&input.policy).and_then(|policy| {
+        if addressing::is_queue_arn(&input.resource_arn) {
+            policy.check_for_queue()?;
+        }
+        Ok(())
+    });
+    match checked {
+        Ok(()) => Ok(()),
         Err(reason @ (InvalidPolicy::NotJson | InvalidPolicy::Form(_))) => {
             Err(errors::invalid_argument(reason.to_string()))
         }

@@ -1,4 +1,4 @@
-//! `TagResource`: adds or replaces tags of a stream or consumer.
+//! `TagResource`: adds or replaces tags of a stream, consumer or queue.
 
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::AddTags;

@@ -1,4 +1,4 @@
-//! `UntagResource`: removes tags from a stream or consumer.
+//! `UntagResource`: removes tags from a stream, consumer or queue.
 
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::RemoveTags;

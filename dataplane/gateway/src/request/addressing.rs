@@ -1,12 +1,12 @@
-//! Finds the stream or consumer of a request by name, by ARN, or by both, which must match.
+//! Finds the stream, consumer or queue of a request by name, by ARN, or by both, which must match.
 //!
 //! `StreamId` is reserved by AWS and ignored. An ARN of another account or region is not found, even if a stream with
 //! this name exists here.
 
 use std::sync::Arc;
 
-use anabranch_domain::catalog::{self, Consumer, Snapshot, Stream};
-use anabranch_domain::{ConsumerArn, StreamArn};
+use anabranch_domain::catalog::{self, Consumer, Queue, Snapshot, Stream};
+use anabranch_domain::{ConsumerArn, QueueArn, StreamArn};
 use anabranch_wire::{ApiError, ErrorKind, Timestamp as WireTimestamp};
 
 use super::errors;
@@ -30,6 +30,7 @@ pub(crate) struct FoundConsumer {
 pub(crate) enum Resource {
     Stream(Arc<Stream>),
     Consumer(FoundConsumer),
+    Queue(Box<Queue>),
 }
 
 impl Resource {
@@ -37,6 +38,7 @@ impl Resource {
     pub(crate) fn name(&self) -> catalog::Resource {
         match self {
             Self::Stream(stream) => catalog::Resource::Stream(stream.name.clone()),
+            Self::Queue(queue) => catalog::Resource::Queue(queue.id),
             Self::Consumer(found) => catalog::Resource::Consumer {
                 stream: found.stream.name.clone(),
                 consumer: found.consumer.name.clone(),
@@ -241,8 +243,29 @@ fn find_consumer(
     })
 }
 
-/// Finds the stream or consumer with this ARN.
+/// Whether the text has the form of a queue's ARN. The queue need not exist.
+pub(crate) fn is_queue_arn(text: &str) -> bool {
+    let resource = text.splitn(6, ':').nth(5);
+    resource.is_some_and(|it| it.starts_with("queue/"))
+}
+
+/// Finds the queue with this ARN, and its stream.
+pub(crate) fn queue<'a>(
+    snapshot: &'a Snapshot,
+    text: &str,
+) -> Result<(&'a Arc<Stream>, &'a Queue), ApiError> {
+    let account = &snapshot.account;
+    let arn = text.parse::<QueueArn>().ok();
+    arn.filter(|arn| arn.account == account.id && arn.region == account.region)
+        .and_then(|arn| snapshot.queue(arn.id))
+        .ok_or_else(|| errors::queue_not_found(text))
+}
+
+/// Finds the stream, consumer or queue with this ARN.
 pub(crate) fn resource(snapshot: &Snapshot, arn: &str) -> Result<Resource, ApiError> {
+    if is_queue_arn(arn) {
+        return queue(snapshot, arn).map(|(_, queue)| Resource::Queue(Box::new(queue.clone())));
+    }
     if arn.contains("/consumer/") {
         // The operations on resources leave the creation time out of their message.
         return find_consumer(snapshot, arn, |arn| arn.name.to_string()).map(Resource::Consumer);

@@ -2,19 +2,28 @@
 //!
 //! Finds the resource of a request. `anabranch_domain::access` decides about the permission. For a stream that does not
 //! exist, the ARN alone decides, so that an error does not reveal which streams exist.
+//!
+//! A rule of an access key for a stream also covers its queues. The resource policy of a stream does not, as on AWS.
 
 use std::str::FromStr;
 
-use anabranch_domain::access::{Caller, EVERY_RESOURCE, ResourcePolicy, decide};
+use anabranch_domain::access::{
+    Caller, Denial, EVERY_RESOURCE, ResourcePolicy, decide, decide_for_queue,
+};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::{ConsumerArn, StreamArn, StreamName};
+use anabranch_wire::shapes::CreateQueueInput;
 use anabranch_wire::{Action, ApiError, ErrorKind, Request};
 use tracing::error;
 
+use super::addressing;
 use crate::services::Services;
 
 /// Request members that contain the ARN of a resource.
 const ARN_MEMBERS: [&str; 3] = ["ConsumerARN", "ResourceARN", "StreamARN"];
+
+/// The permission on its stream that a new queue needs. It has no operation.
+const ASSOCIATE_STREAMS_WITH_QUEUE: &str = "kinesis:AssociateStreamsWithQueue";
 
 /// Refuses `request` unless `caller` has the permission. `GetRecords` and later pages of `ListShards` contain their
 /// stream in an encrypted token, so these operations call [`check_stream`] themselves.
@@ -28,6 +37,12 @@ pub(crate) fn check(
     let has_stream_in_token = action == Action::ListShards && request.text("NextToken").is_some();
     if action == Action::GetRecords || has_stream_in_token {
         return Ok(());
+    }
+    if let Request::CreateQueue(input) = request {
+        return check_new_queue(&snapshot, caller, input);
+    }
+    if let Some(arn) = queue_arn(request) {
+        return check_queue(&snapshot, caller, action, arn);
     }
     if caller.is_unlimited_in(snapshot.account.id) && has_stream_without_policy(&snapshot, request)
     {
@@ -77,6 +92,75 @@ pub(crate) fn check_new_stream(
     check_policy(caller, action, &arn, None)
 }
 
+fn queue_arn(request: &Request) -> Option<&str> {
+    let as_resource = || {
+        request
+            .text("ResourceARN")
+            .filter(|arn| addressing::is_queue_arn(arn))
+    };
+    request.text("QueueARN").or_else(as_resource)
+}
+
+fn check_queue(
+    snapshot: &Snapshot,
+    caller: &Caller,
+    action: Action,
+    arn: &str,
+) -> Result<(), ApiError> {
+    let (account, permission) = (&snapshot.account, action.permission());
+    let (stream, queue) = match addressing::queue(snapshot, arn) {
+        Ok(found) => found,
+        Err(not_found) => {
+            // A missing queue has no stream. A key that is limited to streams must still see that its queue is deleted.
+            let may_know =
+                caller.account() == account.id && caller.permissions().allow_somewhere(permission);
+            let checked = check_policy(caller, action, arn, None);
+            return checked.map_err(|denial| if may_know { not_found } else { denial });
+        }
+    };
+    if caller.is_unlimited_in(account.id) && queue.resource_policy.is_none() {
+        return Ok(());
+    }
+    let arn = account.queue_arn(queue.id).to_string();
+    let stream_arn = account.stream_arn(&stream.name).to_string();
+    let policy = parse_policy(&arn, queue.resource_policy.as_deref())?;
+    decide_for_queue(caller, permission, &arn, Some(&stream_arn), policy.as_ref())
+        .map_err(|it| denied(&it))
+}
+
+/// The queue has no ID yet, so its resource is `queue/*`.
+fn check_new_queue(
+    snapshot: &Snapshot,
+    caller: &Caller,
+    input: &CreateQueueInput,
+) -> Result<(), ApiError> {
+    let (region, account) = (&snapshot.account.region, snapshot.account.id);
+    let arn = format!(
+        "arn:{}:kinesis:{region}:{account}:queue/*",
+        region.partition()
+    );
+    // The operation rejects further streams.
+    let given = input.stream_configuration_list.first();
+    let given = given.map_or("", |it| it.stream_arn.as_str());
+    // Patterns match text, and the lookup of the stream ignores the partition.
+    let stream_arn = given
+        .parse::<StreamArn>()
+        .map_or_else(|_| given.to_owned(), |it| it.to_string());
+    let tagging = input.tags.as_ref().map(|_| Action::TagResource);
+    for action in [Action::CreateQueue].into_iter().chain(tagging) {
+        decide_for_queue(caller, action.permission(), &arn, Some(&stream_arn), None)
+            .map_err(|it| denied(&it))?;
+    }
+    let policy = parse_policy(&stream_arn, policy_of(snapshot, &stream_arn).as_deref())?;
+    decide(
+        caller,
+        ASSOCIATE_STREAMS_WITH_QUEUE,
+        &stream_arn,
+        policy.as_ref(),
+    )
+    .map_err(|it| denied(&it))
+}
+
 /// The ARN of the resource of a request. `None` if the request concerns the whole account.
 fn resource_arn(snapshot: &Snapshot, request: &Request) -> Option<String> {
     let given = ARN_MEMBERS
@@ -118,7 +202,12 @@ fn check_policy(
     arn: &str,
     policy: Option<&str>,
 ) -> Result<(), ApiError> {
-    let policy = policy
+    let policy = parse_policy(arn, policy)?;
+    decide(caller, action.permission(), arn, policy.as_ref()).map_err(|it| denied(&it))
+}
+
+fn parse_policy(arn: &str, policy: Option<&str>) -> Result<Option<ResourcePolicy>, ApiError> {
+    policy
         .map(ResourcePolicy::parse)
         .transpose()
         .map_err(|damaged| {
@@ -126,7 +215,9 @@ fn check_policy(
             // denies.
             error!(arn, %damaged, "stored resource policy cannot be read");
             ApiError::bare(ErrorKind::InternalFailure)
-        })?;
-    decide(caller, action.permission(), arn, policy.as_ref())
-        .map_err(|denial| ApiError::new(ErrorKind::AccessDeniedException, denial.to_string()))
+        })
+}
+
+fn denied(denial: &Denial) -> ApiError {
+    ApiError::new(ErrorKind::AccessDeniedException, denial.to_string())
 }

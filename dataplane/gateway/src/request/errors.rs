@@ -180,6 +180,15 @@ pub(crate) fn from_change_error(refusal: &ChangeError, context: ErrorContext<'_>
             context.resource
         )),
 
+        // Queues: unrecorded.
+        E::QueueExists { queue } => in_use(format!(
+            "Queue {queue} under account {account} already exists."
+        )),
+        E::QueueNotFound { id } => queue_not_found(context.account.queue_arn(*id)),
+        E::StreamHasQueues { stream } => in_use(format!(
+            "Stream {stream} under account {account} has queues. Delete them first."
+        )),
+
         E::ShardNotFound { stream, shard } => {
             shard_not_found(shard, stream.as_str(), account.as_str())
         }
@@ -260,6 +269,11 @@ pub(crate) fn consumer_not_found(consumer: &str, stream: &str, account: &str) ->
     ))
 }
 
+/// `ResourceNotFoundException`: no such queue. Unrecorded.
+pub(crate) fn queue_not_found(arn: impl std::fmt::Display) -> ApiError {
+    not_found(format!("Queue {arn} not found."))
+}
+
 /// `ResourceNotFoundException`: the text is not the ARN of a consumer. Unrecorded.
 pub(crate) fn not_a_consumer(text: &str, account: &str) -> ApiError {
     not_found(format!("Consumer {text}, account {account} not found."))
@@ -322,7 +336,7 @@ pub(crate) fn validation(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorKind::ValidationException, message)
 }
 
-fn in_use(message: impl Into<String>) -> ApiError {
+pub(crate) fn in_use(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorKind::ResourceInUseException, message)
 }
 

@@ -11,6 +11,7 @@ pub(crate) mod next_token;
 pub(crate) mod parse;
 pub(crate) mod position;
 pub(crate) mod put;
+pub(crate) mod queues;
 pub(crate) mod records;
 pub(crate) mod render;
 pub(crate) mod shard_iterators;

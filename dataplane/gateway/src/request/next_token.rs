@@ -61,10 +61,12 @@ pub(crate) fn open<T: DeserializeOwned>(
 fn expired(kind: TokenKind, expires: Timestamp) -> ApiError {
     let action = match kind {
         TokenKind::ShardIterator => Action::GetShardIterator,
-        // Sessions have no pages of results.
-        TokenKind::ListStreams | TokenKind::ConsoleSession | TokenKind::RoleSession => {
-            Action::ListStreams
-        }
+        // Sessions and handles have no pages of results.
+        TokenKind::ListStreams
+        | TokenKind::ConsoleSession
+        | TokenKind::RoleSession
+        | TokenKind::ReceiptHandle => Action::ListStreams,
+        TokenKind::ListQueues => Action::ListQueues,
         TokenKind::ListShards => Action::ListShards,
         TokenKind::ListStreamConsumers => Action::ListStreamConsumers,
     };

@@ -1,5 +1,6 @@
 //! `ReceiveQueueRecords`: waits for visible records and returns up to 10.
 
+use crate::codec::Codec;
 use crate::shapes::QueueRecord;
 use crate::structure::structure;
 
@@ -15,5 +16,23 @@ structure! {
 structure! {
     ReceiveQueueRecordsOutput {
         queue_records: Vec<QueueRecord> = "QueueRecords": QUEUE_RECORD_LIST,
+    }
+}
+
+/// Estimated bytes of a record without its data, key and handle: names, punctuation, an ID and two times.
+const RECORD_BYTES: usize = 320;
+
+impl ReceiveQueueRecordsOutput {
+    /// Estimated size on the wire, in bytes.
+    pub fn encoded_bytes(&self, codec: Codec) -> usize {
+        let of_record = |record: &QueueRecord| {
+            let data = match codec {
+                Codec::Json => record.data.len().div_ceil(3) * 4,
+                Codec::Cbor => record.data.len(),
+            };
+            let key = record.partition_key.as_ref().map_or(0, String::len);
+            data + key + record.receipt_handle.len() + RECORD_BYTES
+        };
+        self.queue_records.iter().map(of_record).sum::<usize>() + RECORD_BYTES
     }
 }

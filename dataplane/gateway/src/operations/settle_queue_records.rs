@@ -1,0 +1,141 @@
+//! The five operations on receipt handles: acknowledge a record or a dead letter, change the visibility of either, and restore a
+//! dead letter. AWS's model gives each its own structures, with the same members.
+//!
+//! An invalid handle fails only its entry, and changes nothing.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use anabranch_queues::{Path, Receipt, Settlement};
+use anabranch_wire::opaque_token::TokenKind;
+use anabranch_wire::{ApiError, Codec, ErrorKind, encode, shapes};
+use bytes::Bytes;
+
+use crate::request::{addressing, parse, queues};
+use crate::services::Services;
+
+const INVALID_HANDLE: &str = "The receipt handle is not valid.";
+
+/// Defines the function of one operation. It returns the encoded output.
+macro_rules! operation {
+    (
+        $name:ident: $input:ident => $output:ident { $successful:ident, $failed:ident, }
+        $path:expr, |$entry:pat_param| $settlement:expr
+    ) => {
+        pub(crate) async fn $name(
+            services: &Services,
+            codec: Codec,
+            input: shapes::$input,
+        ) -> Result<Bytes, ApiError> {
+            let mut entries = Vec::with_capacity(input.entries.len());
+            for entry in input.entries {
+                let $entry = &entry;
+                let settlement: Result<Settlement, ApiError> = $settlement;
+                entries.push((entry.receipt_handle, settlement?));
+            }
+            let mut output = shapes::$output::default();
+            for (receipt_handle, result) in
+                settle(services, &input.queue_arn, $path, entries).await?
+            {
+                match result {
+                    Ok(()) => output
+                        .successful
+                        .push(shapes::$successful { receipt_handle }),
+                    Err(message) => output.failed.push(shapes::$failed {
+                        receipt_handle,
+                        error_code: ErrorKind::InvalidArgumentException.name().to_owned(),
+                        error_message: Some(message),
+                    }),
+                }
+            }
+            Ok(encode(codec, &output))
+        }
+    };
+}
+
+operation! {
+    acknowledge: AcknowledgeQueueRecordsInput => AcknowledgeQueueRecordsOutput {
+        AcknowledgeQueueRecordsResultEntry,
+        AcknowledgeQueueRecordsErrorEntry,
+    }
+    Path::Normal, |_| Ok(Settlement::Acknowledge)
+}
+
+operation! {
+    acknowledge_dead_letters: AcknowledgeDeadLetterQueueRecordsInput => AcknowledgeDeadLetterQueueRecordsOutput {
+        AcknowledgeDeadLetterQueueRecordsResultEntry,
+        AcknowledgeDeadLetterQueueRecordsErrorEntry,
+    }
+    Path::DeadLetter, |_| Ok(Settlement::Acknowledge)
+}
+
+operation! {
+    restore_dead_letters: RestoreDeadLetterQueueRecordsInput => RestoreDeadLetterQueueRecordsOutput {
+        RestoreDeadLetterQueueRecordsResultEntry,
+        RestoreDeadLetterQueueRecordsErrorEntry,
+    }
+    Path::DeadLetter, |_| Ok(Settlement::Restore)
+}
+
+operation! {
+    update_visibility: UpdateQueueRecordsVisibilityInput => UpdateQueueRecordsVisibilityOutput {
+        UpdateQueueRecordsVisibilityResultEntry,
+        UpdateQueueRecordsVisibilityErrorEntry,
+    }
+    Path::Normal, |entry| visibility(entry.visibility_timeout_seconds)
+}
+
+operation! {
+    update_dead_letter_visibility: UpdateDeadLetterQueueRecordsVisibilityInput => UpdateDeadLetterQueueRecordsVisibilityOutput {
+        UpdateDeadLetterQueueRecordsVisibilityResultEntry,
+        UpdateDeadLetterQueueRecordsVisibilityErrorEntry,
+    }
+    Path::DeadLetter, |entry| visibility(entry.visibility_timeout_seconds)
+}
+
+fn visibility(seconds: i32) -> Result<Settlement, ApiError> {
+    parse::count(seconds).map(|it| Settlement::Visibility(Duration::from_secs(it.into())))
+}
+
+/// Returns each handle, with the message if it is rejected.
+async fn settle(
+    services: &Services,
+    queue_arn: &str,
+    path: Path,
+    entries: Vec<(String, Settlement)>,
+) -> Result<Vec<(String, Result<(), String>)>, ApiError> {
+    let snapshot = services.snapshot();
+    let (stream, queue) = addressing::queue(&snapshot, queue_arn)?;
+    let counters = services.metrics.queues.of(&stream.name, &queue.name);
+    let (mut valid, mut handles, mut results) = (Vec::new(), Vec::new(), Vec::new());
+    for (handle, settlement) in entries {
+        match open(services, &handle) {
+            Some(receipt) => {
+                valid.push((receipt, settlement));
+                handles.push(handle);
+            }
+            None => results.push((handle, Err(INVALID_HANDLE.to_owned()))),
+        }
+    }
+    if valid.is_empty() {
+        return Ok(results);
+    }
+    let settled = services.queues.settle(stream, queue, path, &valid).await;
+    let settled = settled.map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
+    let mut counted = HashSet::new();
+    for ((handle, (_, settlement)), result) in handles.iter().zip(&valid).zip(&settled) {
+        if result.is_ok() && counted.insert(handle) {
+            counters.count_settlement(path, *settlement);
+        }
+    }
+    let settled = settled
+        .into_iter()
+        .map(|result| result.map_err(|it| it.to_string()));
+    results.extend(handles.into_iter().zip(settled));
+    Ok(results)
+}
+
+fn open(services: &Services, handle: &str) -> Option<Receipt> {
+    let bytes = services.token_key.open(TokenKind::ReceiptHandle, handle);
+    Receipt::from_bytes(&bytes.ok()?)
+}

@@ -235,6 +235,39 @@
 - {kind: StreamConsumer, old: {stream: clicks, consumerName: a}, spec: {stream: clicks}, refused: "consumerName is immutable: create another StreamConsumer"}
 - {kind: StreamConsumer, old: {stream: clicks}, spec: {stream: clicks, tags: {a: b}}}
 - {kind: StreamConsumer, spec: {stream: clicks, tags: {"aws:x": ""}}, refused: "tags must have at most 50 entries, keys of 1 to 128 characters that do not start with 'aws:', and values of at most 256 characters"}
+- {kind: Queue, spec: {stream: orders}}
+- kind: Queue
+  spec:
+    stream: orders
+    queueName: Work_2.eu
+    queueId: 0123456789abcdef0123456789abcdef
+    startingPosition: {type: AtTimestamp, timestamp: "2026-01-31T12:00:00.250+01:00"}
+    visibilityTimeout: 12h
+    deadLetters: {enabled: false, maxReceiveCount: 1000}
+    tags: {team: shop}
+    resourcePolicy: {Version: "2012-10-17", Statement: []}
+- {kind: Queue, spec: {stream: orders, visibilityTimeout: 0s, startingPosition: {type: TrimHorizon}}}
+- {kind: Queue, spec: {stream: ""}, refused: "spec.stream", by: schema}
+- {kind: Queue, spec: {stream: orders, queueName: a b}, refused: "queueName must have 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'"}
+- kind: Queue
+  name: a123456789a123456789a123456789a123456789a123456789a123456789a123456789a123456789a123456789a123456789a123456789a123456789a123456789
+  spec: {stream: orders}
+  refused: "the object's name is too long for a queue name (more than 128 characters): set spec.queueName"
+- {kind: Queue, spec: {stream: orders, queueId: 0123456789ABCDEF0123456789ABCDEF}, refused: &queueId "queueId must be 32 lowercase hexadecimal digits: correct it, or remove it"}
+- {kind: Queue, spec: {stream: orders, queueId: abc}, refused: *queueId}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp}}, refused: &position "startingPosition needs a timestamp with the type AtTimestamp, and none with another type"}
+- {kind: Queue, spec: {stream: orders, startingPosition: {timestamp: "2026-01-31T12:00:00Z"}}, refused: *position}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp, timestamp: "1969-12-31T23:59:59Z"}}, refused: &timestamp "timestamp must be a time since 1970, such as 2026-01-31T12:00:00Z"}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp, timestamp: "2026-01-31 12:00:00Z"}}, refused: *timestamp}
+- {kind: Queue, spec: {stream: orders, visibilityTimeout: 43201s}, refused: &visibility "visibilityTimeout must be between 0s and 12h, as a whole number with the unit s, m or h: for example 30s"}
+- {kind: Queue, spec: {stream: orders, visibilityTimeout: 500ms}, refused: *visibility}
+- {kind: Queue, spec: {stream: orders, deadLetters: {maxReceiveCount: 0}}, refused: "deadLetters.maxReceiveCount must be between 1 and 1000"}
+- {kind: Queue, spec: {stream: orders, tags: {"aws:x": ""}}, refused: "tags must have at most 50 entries, keys of 1 to 128 characters that do not start with 'aws:', and values of at most 256 characters"}
+- {kind: Queue, old: {stream: orders}, spec: {stream: orders, visibilityTimeout: 5m, deadLetters: {enabled: false}, tags: {a: b}}}
+- {kind: Queue, old: {stream: orders}, spec: {stream: views}, refused: "stream is immutable: create another object for the other stream"}
+- {kind: Queue, old: {stream: orders}, spec: {stream: orders, queueName: a}, refused: "queueName is immutable: create another Queue"}
+- {kind: Queue, old: {stream: orders, queueId: 0123456789abcdef0123456789abcdef}, spec: {stream: orders}, refused: "queueId is immutable: create another Queue"}
+- {kind: Queue, old: {stream: orders, startingPosition: {type: Latest}}, spec: {stream: orders, startingPosition: {type: TrimHorizon}}, refused: "startingPosition is immutable: create another Queue"}
 - kind: Pipe
   spec: {stream: orders, to: {function: {image: "registry/score:7", args: [app.handler], env: [{name: MODE, value: fast}], scale: {min: 0, max: 20}}}}
 - kind: Pipe

@@ -9,7 +9,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use kube::{CustomResourceExt, ResourceExt as _};
 use serde_json::{Map, Value, json};
 
-use crate::{DataStream, Pipe, Reshard, Shard, ShardPool, StreamConsumer, labels};
+use crate::{DataStream, Pipe, Queue, Reshard, Shard, ShardPool, StreamConsumer, labels};
 
 /// The definitions of all kinds.
 pub fn all() -> Vec<CustomResourceDefinition> {
@@ -19,6 +19,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         with_default_phase(Shard::crd()),
         Reshard::crd(),
         StreamConsumer::crd(),
+        Queue::crd(),
         Pipe::crd(),
     ]
     .into_iter()

@@ -206,6 +206,10 @@ fn columns_of_kubectl_get() {
                 "Stream Phase Trigger Done (Split) (Merge) (Target) (Reason) (Message) (Finished) Age"
             ),
             ("StreamConsumer", "Stream Phase (Consumer) (ARN) Age"),
+            (
+                "Queue",
+                "Ready Stream Visible In-Flight Dead Oldest (Reason) (ARN) Age"
+            ),
             ("Pipe", "Stream Lag Rate State Age"),
         ]
     );

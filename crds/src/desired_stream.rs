@@ -137,8 +137,14 @@ impl DataStream {
     }
 }
 
-fn invalid(path: &'static str, refusal: &'static str) -> InvalidSpec {
+pub(crate) fn invalid(path: &'static str, refusal: &'static str) -> InvalidSpec {
     InvalidSpec { path, refusal }
+}
+
+/// Whether the Kinesis API accepts the name for a stream or a queue.
+pub(crate) fn is_api_name(name: &str) -> bool {
+    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
+    (1..=128).contains(&name.len()) && name.bytes().all(allowed)
 }
 
 fn stream_name(object: &DataStream) -> Result<String, InvalidSpec> {
@@ -147,8 +153,7 @@ fn stream_name(object: &DataStream) -> Result<String, InvalidSpec> {
         (None, Some(name)) => ("metadata.name", name),
         (None, None) => return Err(invalid("metadata.name", "the object needs a name")),
     };
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
-    if name.is_empty() || name.len() > 128 || !name.bytes().all(allowed) {
+    if !is_api_name(name) {
         return Err(invalid(path, refusal::STREAM_NAME));
     }
     Ok(name.clone())
@@ -268,7 +273,7 @@ fn encryption_key(object: &DataStream) -> Result<Option<String>, InvalidSpec> {
     Ok(Some(encryption.key_id.clone()))
 }
 
-fn check_tags(tags: &BTreeMap<String, String>) -> Result<(), InvalidSpec> {
+pub(crate) fn check_tags(tags: &BTreeMap<String, String>) -> Result<(), InvalidSpec> {
     let key_allowed =
         |key: &str| (1..=128).contains(&key.chars().count()) && !key.starts_with("aws:");
     if tags.len() > 50

@@ -10,7 +10,7 @@ pub const POOL: &str = "anabranch.dev/pool";
 pub const PIPE: &str = "anabranch.dev/pipe";
 /// Label of Secrets with access keys for the gateways, with the value `"true"`.
 pub const CREDENTIALS: &str = "anabranch.dev/credentials";
-/// Label of the objects of internal streams, which replicate lease tables. The value is `"true"`.
+/// Label of the objects of internal streams, which replicate lease tables and the state of queues. The value is `"true"`.
 pub const INTERNAL: &str = "anabranch.dev/internal";
 /// Label of the gateways' Service while the release has TLS between pods.
 pub const INTERNAL_TLS: &str = "anabranch.dev/internal-tls";

@@ -22,6 +22,7 @@ pub mod condition;
 pub mod data_stream;
 pub mod definitions;
 pub mod desired_pipe;
+pub mod desired_queue;
 pub mod desired_stream;
 pub mod labels;
 pub mod manifest;
@@ -29,6 +30,7 @@ mod opaque_fields;
 pub mod pipe;
 pub mod pod_template;
 pub mod quantity;
+pub mod queue;
 pub mod refusal;
 pub mod reshard;
 #[cfg(test)]
@@ -42,9 +44,11 @@ mod unknown_field;
 
 pub use data_stream::{DataStream, DataStreamSpec, DataStreamStatus};
 pub use desired_pipe::{DesiredPipe, Secrets};
+pub use desired_queue::{DesiredQueue, DesiredStart};
 pub use desired_stream::DesiredStream;
 pub use manifest::{ManifestError, Manifests};
 pub use pipe::{Pipe, PipeSpec, PipeStatus};
+pub use queue::{Queue, QueueSpec, QueueStatus};
 pub use reshard::{Reshard, ReshardSpec, ReshardStatus};
 pub use shard::{Shard, ShardSpec, ShardStatus};
 pub use shard_pool::{ShardPool, ShardPoolSpec, ShardPoolStatus};

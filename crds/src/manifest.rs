@@ -1,7 +1,7 @@
 //! Reads the manifests of a directory like `kubectl apply -f DIR`: every `.yaml`, `.yml` and `.json` file in alphabetical order,
 //! with any number of documents and lists in a file.
 //!
-//! Parses `DataStream`s into [`DesiredStream`]s and `Pipe`s into [`DesiredPipe`]s, with the Secrets that pipes use. Errors name
+//! Parses `DataStream`s, `Queue`s and `Pipe`s into their desired state, with the Secrets that pipes use. Errors name
 //! the file, the document, the field and the correction. Documents of other kinds are returned as [`SkippedDocument`], so a file
 //! may contain a whole installation.
 //!
@@ -24,7 +24,7 @@ use serde_json::Value;
 use crate::desired_stream::InvalidSpec;
 use crate::schedule::InvalidWindow;
 use crate::unknown_field::{self, UnknownField};
-use crate::{DataStream, DesiredPipe, DesiredStream, Pipe, Secrets};
+use crate::{DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets};
 
 /// The bundle of a large operator has about 5 MiB.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -34,6 +34,9 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 pub struct Manifests {
     /// The streams, in the order of the documents.
     pub streams: Vec<DesiredStream>,
+    /// The queues, in the order of the documents. Their `stream` is the name in the Kinesis API: that of the `DataStream` object,
+    /// if the manifests have one.
+    pub queues: Vec<DesiredQueue>,
     /// The pipes, in the order of the documents.
     pub pipes: Vec<DesiredPipe>,
     /// The same pipes as they were written.
@@ -148,7 +151,7 @@ pub enum ManifestError {
         /// The window, its field and the correction.
         reason: Box<InvalidWindow>,
     },
-    /// Two documents define the same stream, pipe or Secret.
+    /// Two documents define the same stream, queue, pipe or Secret.
     #[error(
         "{location}: {path}: {name} is also the name of the {what} in {first}: remove one of them"
     )]
@@ -159,7 +162,7 @@ pub enum ManifestError {
         path: &'static str,
         /// The name.
         name: String,
-        /// `stream`, `pipe` or `Secret`.
+        /// `stream`, `queue`, `pipe` or `Secret`.
         what: &'static str,
         /// Location of the first document.
         first: Box<DocumentLocation>,
@@ -186,7 +189,7 @@ impl Manifests {
         reader.read_directory(&files)?;
         Ok(Self {
             skipped_files,
-            ..reader.manifests
+            ..reader.finish()
         })
     }
 
@@ -196,7 +199,7 @@ impl Manifests {
         for file in files {
             reader.read_file(file)?;
         }
-        Ok(reader.manifests)
+        Ok(reader.finish())
     }
 }
 
@@ -239,12 +242,23 @@ struct Reader {
     manifests: Manifests,
     /// Location of the document that defines each stream, pipe and Secret.
     defined_in: BTreeMap<(&'static str, String), DocumentLocation>,
+    /// The stream name of each `DataStream` object.
+    stream_names: BTreeMap<String, String>,
     schemas: Schemas,
     mode: Mode,
     deferred: Vec<(serde_yaml::Value, DocumentLocation)>,
 }
 
 impl Reader {
+    fn finish(mut self) -> Manifests {
+        for queue in &mut self.manifests.queues {
+            if let Some(name) = self.stream_names.get(&queue.stream) {
+                queue.stream.clone_from(name);
+            }
+        }
+        self.manifests
+    }
+
     fn read_directory(&mut self, files: &[PathBuf]) -> Result<(), ManifestError> {
         let is_yaml = |file: &&PathBuf| {
             file.extension()
@@ -362,7 +376,18 @@ impl Reader {
                 return Err(ManifestError::Schedule { location, reason });
             }
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
+            let names = object
+                .metadata
+                .name
+                .map(|it| (it, stream.stream_name.clone()));
+            self.stream_names.extend(names);
             self.manifests.streams.push(stream);
+        } else if kind == Queue::kind(&()) && !is_foreign(&document) {
+            let object: Queue = parse(document, location.clone(), &mut self.schemas)?;
+            object.check_policy().map_err(invalid)?;
+            let queue = DesiredQueue::of(&object).map_err(invalid)?;
+            self.define("queue", "spec.queueName", &queue.queue_name, location)?;
+            self.manifests.queues.push(queue);
         } else if kind == Pipe::kind(&()) {
             let object: Pipe = parse(document, location.clone(), &mut self.schemas)?;
             let pipe = DesiredPipe::of(&object).map_err(invalid)?;
@@ -430,6 +455,13 @@ impl Reader {
 fn text_of(document: &Document<'_>, field: &str) -> String {
     let text = document.value()[field].as_str();
     text.unwrap_or_default().to_owned()
+}
+
+/// Whether the document belongs to another API group. Several projects have a kind `Queue`.
+fn is_foreign(document: &Document<'_>) -> bool {
+    let version = text_of(document, "apiVersion");
+    let group = version.split_once('/');
+    group.is_some_and(|(group, _)| group != Queue::group(&()))
 }
 
 /// Parses an object of a kind of Anabranch.

@@ -7,7 +7,7 @@ fn read(text: &str) -> Result<Manifests, String> {
     reader
         .read(Path::new("streams.yaml"), text)
         .map_err(|error| error.to_string())?;
-    Ok(reader.manifests)
+    Ok(reader.finish())
 }
 
 fn stream(spec: &str) -> String {
@@ -260,4 +260,25 @@ fn the_crd_has_defaults_the_scale_subresource_and_messages() {
             "{name} is not described"
         );
     }
+}
+
+#[test]
+fn a_queue_names_the_object_of_its_stream_and_other_projects_keep_their_queues() {
+    let queue = |group: &str, spec: &str| {
+        format!("apiVersion: {group}\nkind: Queue\nmetadata: {{name: work}}\nspec: {spec}\n---\n")
+    };
+    let own = queue("anabranch.dev/v1alpha1", "{stream: orders}");
+    let foreign = queue("rabbitmq.com/v1beta1", "{vhost: shop}");
+    let text = format!("{own}{foreign}{}", stream("  streamName: Orders"));
+    let manifests = read(&text).expect("readable");
+    let [queue] = &manifests.queues[..] else {
+        panic!("{:?}", manifests.queues);
+    };
+    assert_eq!((&*queue.queue_name, &*queue.stream), ("work", "Orders"));
+    assert_eq!(manifests.skipped.len(), 1);
+    let error = read(&format!("{own}{own}")).expect_err("a duplicate");
+    assert!(
+        error.contains("work is also the name of the queue"),
+        "{error}"
+    );
 }

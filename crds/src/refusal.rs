@@ -39,7 +39,7 @@ pub const TARGET_UTILIZATION: &str =
     "autoscaling.targetUtilizationPercent must be between 10 and 95";
 /// `DataStream.spec.warmThroughputMiBps` or `spec.recordDistribution` of a provisioned stream.
 pub const ON_DEMAND_ONLY: &str = "warmThroughputMiBps and recordDistribution Auto require mode OnDemand: set the mode, or remove them";
-/// Tags of a stream or consumer.
+/// Tags of a stream, consumer or queue.
 pub const TAGS: &str = "tags must have at most 50 entries, keys of 1 to 128 characters that do not start with 'aws:', and values of at most 256 characters";
 /// `DataStream.spec.resourcePolicy`.
 pub const RESOURCE_POLICY: &str =
@@ -143,6 +143,32 @@ pub const CONSUMER_NAME_IS_MISSING: &str = "the object's name is too long for a 
 /// `StreamConsumer.spec.consumerName`, changed.
 pub const CONSUMER_NAME_IS_IMMUTABLE: &str =
     "consumerName is immutable: create another StreamConsumer";
+/// `Queue.spec.stream`.
+pub const QUEUE_STREAM: &str = "stream must be the name of a DataStream";
+/// `Queue.spec.queueName`.
+pub const QUEUE_NAME: &str =
+    "queueName must have 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
+/// `Queue.metadata.name` that is too long for a queue name.
+pub const QUEUE_NAME_IS_MISSING: &str =
+    "the object's name is too long for a queue name (more than 128 characters): set spec.queueName";
+/// `Queue.spec.queueName`, changed.
+pub const QUEUE_NAME_IS_IMMUTABLE: &str = "queueName is immutable: create another Queue";
+/// `Queue.spec.queueId`.
+pub const QUEUE_ID: &str =
+    "queueId must be 32 lowercase hexadecimal digits: correct it, or remove it";
+/// `Queue.spec.queueId`, changed.
+pub const QUEUE_ID_IS_IMMUTABLE: &str = "queueId is immutable: create another Queue";
+/// `type` and `timestamp` of `Queue.spec.startingPosition` together.
+pub const POSITION_TIMESTAMP: &str =
+    "startingPosition needs a timestamp with the type AtTimestamp, and none with another type";
+/// `Queue.spec.startingPosition.timestamp`.
+pub const POSITION_TIME: &str = "timestamp must be a time since 1970, such as 2026-01-31T12:00:00Z";
+/// `Queue.spec.startingPosition`, changed.
+pub const POSITION_IS_IMMUTABLE: &str = "startingPosition is immutable: create another Queue";
+/// `Queue.spec.visibilityTimeout`.
+pub const VISIBILITY_TIMEOUT: &str = "visibilityTimeout must be between 0s and 12h, as a whole number with the unit s, m or h: for example 30s";
+/// `Queue.spec.deadLetters.maxReceiveCount`.
+pub const MAX_RECEIVE_COUNT: &str = "deadLetters.maxReceiveCount must be between 1 and 1000";
 /// `Pipe.metadata.name`.
 pub const PIPE_NAME: &str = "the name of a Pipe must have at most 52 characters, in a cluster each one of a-z, 0-9 and '-', and first a letter";
 /// A stream name in `Pipe.spec`.

@@ -6,7 +6,9 @@ use kube_cel::Validator;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::{DataStream, DesiredPipe, DesiredStream, Pipe, definitions, refusal};
+use crate::{
+    DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, definitions, refusal,
+};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -102,6 +104,7 @@ fn every_rule_is_in_the_table() {
         "Shard",
         "Reshard",
         "StreamConsumer",
+        "Queue",
         "Pipe",
     ] {
         let mut untested = BTreeSet::new();
@@ -178,4 +181,14 @@ fn a_manifest_without_kubernetes_is_validated_alike() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_queue_without_kubernetes_is_validated_alike() {
+    let rows = rows().into_iter();
+    for row in rows.filter(|row| row.kind == "Queue" && row.old.is_none()) {
+        let spec = serde_json::from_value(row.spec.clone()).expect("a spec");
+        let result = DesiredQueue::of(&Queue::new(&row.name, spec));
+        assert_eq!(result.is_err(), row.refused.is_some(), "{}", row.spec);
+    }
 }

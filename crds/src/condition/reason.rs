@@ -78,6 +78,10 @@ pub enum Reason {
     BackupBehind,
     /// The checks of the newest restore point fail, or a clock is wrong: the message says which.
     BackupUnchecked,
+    /// An older `Queue` has the same `queueName` or `queueId`.
+    DuplicateQueue,
+    /// The state of a queue cannot be read: the message says why.
+    NotMeasured,
     /// A reason written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

@@ -1,7 +1,7 @@
 //! Exports the catalog's objects for the state cache, so that a restarted pod can serve while the API server is
 //! unavailable.
 
-use anabranch_crds::{DataStream, Reshard, Shard, StreamConsumer};
+use anabranch_crds::{DataStream, Queue, Reshard, Shard, StreamConsumer};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
@@ -14,6 +14,8 @@ pub struct CatalogObjects {
     shards: Vec<Shard>,
     reshards: Vec<Reshard>,
     consumers: Vec<StreamConsumer>,
+    #[serde(default)]
+    queues: Vec<Queue>,
 }
 
 impl KubernetesCatalog {
@@ -25,6 +27,7 @@ impl KubernetesCatalog {
             shards: objects.shards.values().cloned().collect(),
             reshards: objects.reshards.values().cloned().collect(),
             consumers: objects.consumers.values().cloned().collect(),
+            queues: objects.queues.members.values().cloned().collect(),
         }
     }
 
@@ -38,7 +41,9 @@ impl KubernetesCatalog {
             }
         }
         let mut view = self.shared.view();
-        if view.unlisted.len() < watch_objects::kinds(self.shared.config.role).len() {
+        // Queues that cannot be listed count as listed, but have replaced nothing.
+        let missing = view.unlisted.len() + usize::from(view.lacks_queues);
+        if missing < watch_objects::kinds(self.shared.config.role).len() {
             return;
         }
         let (streams, shards) = (objects.streams.len(), objects.shards.len());
@@ -52,6 +57,8 @@ impl KubernetesCatalog {
             .apply(Event::Reshard(replace_all(objects.reshards)));
         view.objects
             .apply(Event::Consumer(replace_all(objects.consumers)));
+        view.objects
+            .apply(Event::Queue(replace_all(objects.queues)));
         let mut names = std::collections::BTreeSet::new();
         for object in &touched {
             names.extend(view.index(object));

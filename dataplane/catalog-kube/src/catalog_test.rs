@@ -99,6 +99,13 @@ impl Server {
                 None => refused(StatusCode::NOT_FOUND),
             },
             Method::DELETE => match state.objects.remove(&path) {
+                // An API server responds with the object only if finalizers keep it.
+                Some(object) if path.starts_with(QUEUES) => {
+                    let details = json!({ "uid": object["metadata"]["uid"] });
+                    let status =
+                        json!({ "kind": "Status", "status": "Success", "details": details });
+                    (StatusCode::OK, status)
+                }
                 Some(object) => (StatusCode::OK, object),
                 None => refused(StatusCode::NOT_FOUND),
             },
@@ -137,6 +144,7 @@ fn refused(status: StatusCode) -> (StatusCode, Value) {
 }
 
 const STREAMS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/datastreams";
+const QUEUES: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/queues";
 const SHARDS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/shards";
 
 fn catalog(server: &Server, role: Role) -> KubernetesCatalog {
@@ -172,6 +180,7 @@ fn list(catalog: &KubernetesCatalog, server: &Server) {
     let shared = &catalog.shared;
     shared.apply([Event::Stream(all(server, STREAMS))]);
     shared.apply([Event::Shard(all(server, SHARDS))]);
+    shared.apply([Event::Queue(all(server, QUEUES))]);
     for kind in watch_objects::kinds(shared.config.role) {
         shared.mark_listed(kind);
     }
@@ -562,3 +571,6 @@ async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
 
 #[path = "import_test.rs"]
 mod import;
+
+#[path = "queues_test.rs"]
+mod queues;

@@ -4,11 +4,11 @@
 use std::collections::HashMap;
 use std::fmt::Debug;
 
-use anabranch_crds::{DataStream, Reshard, Shard, StreamConsumer, labels};
+use anabranch_crds::{DataStream, Queue, Reshard, Shard, StreamConsumer, labels};
 use anabranch_domain::names::INTERNAL_PREFIX;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::core::{DeserializeGuard, NamespaceResourceScope};
+use kube::api::{DeleteParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
+use kube::core::{DeserializeGuard, NamespaceResourceScope, Status};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -54,6 +54,7 @@ pub(crate) struct Api {
     shards: kube::Api<Shard>,
     reshards: kube::Api<Reshard>,
     consumers: kube::Api<StreamConsumer>,
+    queues: kube::Api<Queue>,
     accounts: kube::Api<ConfigMap>,
 }
 
@@ -64,6 +65,7 @@ impl Api {
             shards: kube::Api::namespaced(client.clone(), namespace),
             reshards: kube::Api::namespaced(client.clone(), namespace),
             consumers: kube::Api::namespaced(client.clone(), namespace),
+            queues: kube::Api::namespaced(client.clone(), namespace),
             accounts: kube::Api::namespaced(client.clone(), namespace),
             namespace: namespace.to_owned(),
             client,
@@ -102,6 +104,10 @@ impl Api {
                 let written = write_one(&self.accounts, write, None, versions).await;
                 written.map(|change| change.map(Event::Account))
             }
+            Kind::Queue => {
+                let written = write_one(&self.queues, write, owner, versions).await;
+                written.map(|change| change.map(Event::Queue))
+            }
             Kind::Consumer => {
                 let written = write_one(&self.consumers, write, owner, versions).await;
                 written.map(|change| change.map(Event::Consumer))
@@ -119,6 +125,7 @@ fn versions(objects: &Objects, writes: &[Write]) -> Versions {
             Kind::Shard => objects.shards.get(name)?.resource_version(),
             Kind::Reshard => objects.reshards.get(name)?.resource_version(),
             Kind::Consumer => objects.consumers.get(name)?.resource_version(),
+            Kind::Queue => objects.queues.members.get(name)?.resource_version(),
             Kind::Account => objects.account.get(name)?.resource_version(),
         };
         Some(((write.kind as u8, name.clone()), version?))
@@ -191,9 +198,10 @@ where
             };
             return match api.delete(name, &params).await {
                 // An object with finalizers still exists, with a deletion time. The watch reports its removal.
-                Ok(response) => Ok(response
-                    .left()
-                    .map(|object| Change::Applied(Box::new(object)))),
+                Ok(response) => Ok(response.either(
+                    |object| Some(Change::Applied(Box::new(object))),
+                    |status| deleted_queue(write, status),
+                )),
                 Err(error) if is_status(&error, 404) => Ok(None),
                 Err(error) => Err(write_error(error)),
             };
@@ -204,6 +212,16 @@ where
         versions.insert(key, version);
     }
     Ok(Some(Change::Applied(Box::new(object))))
+}
+
+/// The snapshot after `DeleteQueue` must not have the queue, because the caller then removes its state.
+fn deleted_queue<T>(write: &Write, response: Status) -> Option<Change<T>> {
+    let details = response.details.filter(|_| write.kind == Kind::Queue)?;
+    Some(Change::DeletedUnreadable(Box::new(ObjectMeta {
+        name: Some(write.name.clone()),
+        uid: Some(details.uid),
+        ..ObjectMeta::default()
+    })))
 }
 
 /// Builds a new object with name, labels and owner. Shards have no owner: with `deletionPolicy: Retain` they must

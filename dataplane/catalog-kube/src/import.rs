@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use anabranch_catalog::{Catalog as _, CatalogError};
 use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{
-    Consumer, ConsumerStatus, ObjectKey, Shard, Snapshot, Stream, StreamStatus,
+    Consumer, ConsumerStatus, ObjectKey, Queue, Shard, Snapshot, Stream, StreamStatus,
 };
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use kube::ResourceExt as _;
@@ -21,7 +21,7 @@ use crate::writes::{Kind, Names, Verb, Write, shard_object, writes};
 const BATCH_SHARDS: usize = 256;
 
 impl KubernetesCatalog {
-    /// Gives the `DataStream` with the name of `stream` its shards and consumers. Without such an object, it creates one as
+    /// Gives the `DataStream` with the name of `stream` its shards, consumers and queues. Without such an object, it creates one as
     /// a gateway does. The stream is then in the phase `Creating`, until its logs exist.
     ///
     /// Call it before any controller runs. It takes no write lock, so that several streams can be imported at once.
@@ -181,6 +181,17 @@ fn last_writes(
             &name,
             consumer_write(consumer, &owner, exists),
         ));
+    }
+    // The objects of manifests exist already. The operator has checked that they have these IDs.
+    let has_object = |queue: &&Queue| {
+        view.objects
+            .queues
+            .owners()
+            .any(|(_, it)| it.id == queue.id)
+    };
+    for queue in stream.queues.values().filter(|it| !has_object(it)) {
+        let verb = Verb::Create(json!({ "spec": rendering::new_queue_spec(queue, &owner) }));
+        all.push(write(object, Kind::Queue, &names.queue(queue), verb));
     }
     let creating = Stream {
         status: StreamStatus::Creating,

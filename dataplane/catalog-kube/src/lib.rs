@@ -23,6 +23,7 @@ mod error_text;
 mod execute;
 mod import;
 mod issuer_keys;
+mod known_names;
 mod merge_patch;
 mod object_name;
 mod objects;
@@ -30,6 +31,8 @@ mod operator_lease;
 mod pipes;
 mod pod_addresses;
 mod projection;
+mod queue_objects;
+mod queues;
 mod recover;
 mod release_tls;
 mod rendering;
@@ -76,6 +79,7 @@ use kube::ResourceExt;
 pub use operator_lease::{LEASE_DURATION, LEASE_NAME};
 pub use pipes::Pipes;
 pub use pod_addresses::follow_pod_addresses;
+pub use queues::{QueueObject, QueueStanding};
 pub use recover::{ShardObjects, ShardOrigin};
 pub use release_tls::follow_tls_removal;
 pub use replicas::{Assignment, VoterReport};
@@ -89,8 +93,8 @@ pub use watch_objects::follow_all;
 pub use writes::Role;
 
 use crate::client::{Api, Planned, WriteError};
+use crate::known_names::KnownNames;
 use crate::objects::{Event, Objects};
-use crate::writes::Names;
 
 /// The annotation with the number of a `Reshard` that a gateway or the operator created. A `Reshard` of a user gets its
 /// number in the status, when the operator accepts it.
@@ -161,6 +165,8 @@ struct View {
     unlisted: BTreeSet<&'static str>,
     /// Time of the last watch failure.
     failed_at: Option<std::time::Instant>,
+    /// Whether the definition of `Queue`, or the permission to list it, is missing. Streams work without.
+    lacks_queues: bool,
     /// All `DataStream` objects with the same stream name. The oldest one gets the name.
     objects_of: BTreeMap<StreamName, BTreeSet<String>>,
     name_of: BTreeMap<String, StreamName>,
@@ -408,6 +414,7 @@ impl Shared {
         let view = self.view();
         let before = self.newest.load();
         let (after, touched) = before.apply(change, self.clock.now())?;
+        view.check_queue_change(change)?;
         let (role, new) = (self.config.role, &self.config.new_streams);
         let mut streams = touched.iter().filter_map(ObjectKey::stream);
         // The operator validates the changes of a gateway again. Nothing validates the changes of the operator.
@@ -451,63 +458,6 @@ fn with_current_stream(view: &View, object: &str, snapshot: &Snapshot) -> Option
 fn accepted_number(object: &anabranch_crds::Reshard) -> Option<u64> {
     let number = object.status.as_ref().and_then(|status| status.number);
     number.or_else(|| object.annotations().get(NUMBER_ANNOTATION)?.parse().ok())
-}
-
-/// Names of existing objects, from the view.
-struct KnownNames<'a> {
-    view: &'a View,
-    pool: Option<&'a str>,
-}
-
-impl<'a> KnownNames<'a> {
-    fn of(view: &'a View, config: &'a CatalogConfig) -> Self {
-        Self {
-            view,
-            pool: config.new_streams.pool.as_deref(),
-        }
-    }
-}
-
-impl Names for KnownNames<'_> {
-    fn stream(&self, name: &StreamName) -> String {
-        let known = self.view.object_of_stream(name);
-        known.unwrap_or_else(|| object_name::object_name(name.as_str()))
-    }
-
-    fn shards(&self, stream: &str) -> Vec<String> {
-        let shards = self.view.objects.shards_of(stream);
-        shards.map(ResourceExt::name_any).collect()
-    }
-
-    fn reshard(&self, stream: &str, number: u64) -> String {
-        let mut reshards = self.view.objects.reshards_of(stream);
-        let known = reshards.find(|reshard| accepted_number(reshard) == Some(number));
-        known.map_or_else(|| format!("{stream}-{number}"), ResourceExt::name_any)
-    }
-
-    fn consumer(&self, stream: &str, consumer: &str) -> String {
-        let known = self.view.objects.consumers_of(stream).find(|object| {
-            let name = object.spec.consumer_name.clone();
-            name.unwrap_or_else(|| object.name_any()) == consumer
-        });
-        known.map_or_else(
-            || writes::consumer_object(stream, consumer),
-            ResourceExt::name_any,
-        )
-    }
-
-    fn has_account(&self) -> bool {
-        self.view.objects.account.contains_key(account::OBJECT)
-    }
-
-    fn pool(&self, stream: &str) -> String {
-        let object = self.view.objects.streams.get(stream);
-        let named = object.and_then(|object| object.spec.pool.as_deref());
-        named
-            .or_else(|| self.pool.filter(|_| object.is_none()))
-            .unwrap_or(stream)
-            .to_owned()
-    }
 }
 
 impl Catalog for KubernetesCatalog {

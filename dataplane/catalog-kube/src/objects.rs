@@ -8,11 +8,12 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use anabranch_crds::{DataStream, Reshard, Shard, StreamConsumer};
+use anabranch_crds::{DataStream, Queue, Reshard, Shard, StreamConsumer};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
+use crate::queue_objects::QueueObjects;
 use crate::shard_health::differs_only_in_health;
 
 /// Objects of one kind, by name.
@@ -24,6 +25,7 @@ pub(crate) struct Objects {
     pub shards: Members<Shard>,
     pub reshards: Members<Reshard>,
     pub consumers: Members<StreamConsumer>,
+    pub queues: QueueObjects,
     /// At most one object: [`crate::account::OBJECT`].
     pub account: Kind<ConfigMap>,
     deleted: DeletedUids,
@@ -86,6 +88,7 @@ pub(crate) enum Event {
     Shard(Change<Shard>),
     Reshard(Change<Reshard>),
     Consumer(Change<StreamConsumer>),
+    Queue(Change<Queue>),
     Account(Change<ConfigMap>),
 }
 
@@ -95,7 +98,7 @@ pub(crate) enum Change<T> {
     Applied(Box<T>),
     /// With the last version of the object.
     Deleted(Box<T>),
-    /// The deletion of an object that this release cannot parse.
+    /// A deletion of which only the name and the UID are known, as that of an object that this release cannot parse.
     DeletedUnreadable(Box<ObjectMeta>),
     /// A complete list of the kind. All other objects are deleted.
     Replaced {
@@ -113,6 +116,7 @@ impl Objects {
             Event::Shard(change) => self.deleted.is_late(change),
             Event::Reshard(change) => self.deleted.is_late(change),
             Event::Consumer(change) => self.deleted.is_late(change),
+            Event::Queue(change) => self.deleted.is_late(change),
             Event::Account(change) => self.deleted.is_late(change),
         };
         if is_late {
@@ -129,6 +133,7 @@ impl Objects {
             }
             Event::Reshard(change) => self.reshards.apply(change, |reshard| &reshard.spec.stream),
             Event::Consumer(change) => self.consumers.apply(change, |it| &it.spec.stream),
+            Event::Queue(change) => self.queues.apply(change),
             Event::Account(change) => {
                 apply(&mut self.account, change, |_| String::new());
                 // The account belongs to no stream.
@@ -163,7 +168,11 @@ impl Objects {
 
 impl<T: kube::Resource<DynamicType = ()>> Members<T> {
     /// Applies a change. The index is updated only for the changed objects.
-    fn apply(&mut self, change: Change<T>, stream_of: fn(&T) -> &String) -> BTreeSet<String> {
+    pub(crate) fn apply(
+        &mut self,
+        change: Change<T>,
+        stream_of: fn(&T) -> &String,
+    ) -> BTreeSet<String> {
         let names: Vec<_> = match &change {
             Change::Applied(object) | Change::Deleted(object) => vec![object.name_any()],
             Change::DeletedUnreadable(meta) => meta.name.iter().cloned().collect(),
@@ -197,7 +206,7 @@ impl<T: kube::Resource<DynamicType = ()>> Members<T> {
         touched
     }
 
-    fn of(&self, stream: &str) -> impl Iterator<Item = &T> {
+    pub(crate) fn of(&self, stream: &str) -> impl Iterator<Item = &T> {
         let members = self.by_stream.get(stream).into_iter().flatten();
         members.map(|(_, object)| &**object)
     }

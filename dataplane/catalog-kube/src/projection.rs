@@ -53,7 +53,7 @@ pub(crate) fn stream(objects: &Objects, name: &str) -> Result<Stream, InvalidObj
     stream_of(objects, &objects.streams[name])
 }
 
-/// Builds the stream of `object`, with its shards, reshards and consumers from `objects`.
+/// Builds the stream of `object`, with its shards, reshards, consumers and queues from `objects`.
 pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream, InvalidObject> {
     let name = &object.name_any();
     let invalid = |problem: String| InvalidObject {
@@ -152,6 +152,7 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
         encryption_stops: uses(&status.recent_uses.encryption_stops),
         shards: shards.visible,
         consumers: consumers(objects, name)?,
+        queues: objects.queues.of_stream(object),
         reshards,
         open_shards: Arc::default(),
     })
@@ -559,7 +560,7 @@ fn consumers(
     Ok(consumers)
 }
 
-fn created(object: &impl kube::Resource) -> Timestamp {
+pub(crate) fn created(object: &impl kube::Resource) -> Timestamp {
     let created = object.meta().creation_timestamp.as_ref();
     let seconds = created.and_then(|time| u64::try_from(time.0.as_second()).ok());
     Timestamp::from_secs(seconds.unwrap_or(0))

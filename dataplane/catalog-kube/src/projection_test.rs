@@ -47,6 +47,10 @@ impl Names for PlainNames {
         crate::writes::consumer_object(stream, consumer)
     }
 
+    fn queue(&self, queue: &anabranch_domain::catalog::Queue) -> String {
+        queue.name.to_string()
+    }
+
     fn has_account(&self) -> bool {
         false
     }
@@ -69,6 +73,7 @@ impl Server {
                     Kind::Shard => "Shard",
                     Kind::Reshard => "Reshard",
                     Kind::Consumer => "StreamConsumer",
+                    Kind::Queue => "Queue",
                     Kind::Account => "ConfigMap",
                 });
                 object["metadata"]["name"] = json!(write.name);

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use anabranch_crds::Time;
 use anabranch_crds::shard::HashKeyRange;
 use anabranch_domain::catalog::{
-    Account, Consumer, RecentUses, RecordDistribution, Reshard, ReshardKind, ReshardStatus, Shard,
-    ShardStatus, Stream, StreamMode, StreamStatus,
+    Account, Consumer, Queue, QueueStart, RecentUses, RecordDistribution, Reshard, ReshardKind,
+    ReshardStatus, Shard, ShardStatus, Stream, StreamMode, StreamStatus,
 };
 use anabranch_domain::tiering::Archive;
 use anabranch_domain::{HashKey, PodName, ShardId, StreamName, StreamUid, Timestamp};
@@ -246,6 +246,38 @@ pub(crate) fn consumer_spec(consumer: &Consumer) -> Value {
     if let Some(policy) = policy {
         spec["resourcePolicy"] = policy;
     }
+    spec
+}
+
+/// The mutable part of `Queue.spec`.
+pub(crate) fn queue_spec(queue: &Queue) -> Value {
+    let attributes = queue.attributes;
+    let mut spec = json!({
+        "visibilityTimeout": format!("{}s", attributes.visibility_timeout_secs),
+        "deadLetters": { "enabled": attributes.max_receive_count.is_some() },
+        "tags": queue.tags,
+    });
+    if let Some(count) = attributes.max_receive_count {
+        spec["deadLetters"]["maxReceiveCount"] = Value::from(count);
+    }
+    let policy = queue.resource_policy.as_deref();
+    if let Some(policy) = policy.and_then(|text| serde_json::from_str::<Value>(text).ok()) {
+        spec["resourcePolicy"] = policy;
+    }
+    spec
+}
+
+/// The whole `Queue.spec`.
+pub(crate) fn new_queue_spec(queue: &Queue, stream_object: &str) -> Value {
+    let mut spec = queue_spec(queue);
+    spec["stream"] = Value::from(stream_object);
+    spec["queueName"] = Value::from(queue.name.as_str());
+    spec["queueId"] = Value::from(queue.id.to_string());
+    spec["startingPosition"] = match queue.start {
+        QueueStart::Latest => json!({ "type": "Latest" }),
+        QueueStart::TrimHorizon => json!({ "type": "TrimHorizon" }),
+        QueueStart::AtTimestamp(at) => json!({ "type": "AtTimestamp", "timestamp": time(at) }),
+    };
     spec
 }
 

@@ -21,19 +21,23 @@ use tracing::{debug, warn};
 use super::{Role, Shared, account};
 use crate::objects::{Change, Event, compact};
 
-const KINDS: [&str; 5] = [
+const QUEUE: &str = "Queue";
+const KINDS: [&str; 6] = [
     "DataStream",
     "Shard",
     "Reshard",
     "StreamConsumer",
+    QUEUE,
     "ConfigMap",
 ];
 
-/// The kinds that a process watches. Only gateways need the `ConfigMap` with the account settings.
+/// The kinds that a process watches. Only gateways need the `ConfigMap` with the account settings. Shard pods need no
+/// queues.
 pub(crate) fn kinds(role: Role) -> &'static [&'static str] {
     match role {
         Role::Gateway => &KINDS,
-        Role::Operator | Role::ShardPod => &KINDS[..4],
+        Role::Operator => &KINDS[..5],
+        Role::ShardPod => &KINDS[..4],
     }
 }
 
@@ -47,6 +51,11 @@ const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(30);
 /// failure of the API server, so it does not increase the backoff.
 fn is_outdated<T>(next: &Result<watcher::Event<T>, watcher::Error>) -> bool {
     matches!(next, Err(watcher::Error::WatchError(status)) if status.code == 410)
+}
+
+/// Whether the definition or the permission is missing. After an upgrade without them, streams must still be served.
+fn is_not_installed(failure: &watcher::Error) -> bool {
+    matches!(failure, watcher::Error::InitialListFailed(kube::Error::Api(status)) if [403, 404].contains(&status.code))
 }
 
 fn retry_backoff() -> impl Backoff {
@@ -151,14 +160,17 @@ type Watched = (Event, Option<&'static str>);
 
 /// Watches all kinds until the future is dropped. Their events share one queue, so none overtakes an earlier one.
 pub(crate) async fn follow(shared: &Arc<Shared>) {
-    let [streams, shards, reshards, consumers, account] = KINDS;
+    let [streams, shards, reshards, consumers, queues, account] = KINDS;
     let all = Config::default();
     let mut watches = vec![
         watch_kind(shared, streams, all.clone(), Event::Stream),
         watch_kind(shared, shards, all.clone(), Event::Shard),
         watch_kind(shared, reshards, all.clone(), Event::Reshard),
-        watch_kind(shared, consumers, all, Event::Consumer),
+        watch_kind(shared, consumers, all.clone(), Event::Consumer),
     ];
+    if shared.config.role != Role::ShardPod {
+        watches.push(watch_kind(shared, queues, all, Event::Queue));
+    }
     if shared.config.role == Role::Gateway {
         let one = Config::default().fields(&format!("metadata.name={}", account::OBJECT));
         watches.push(watch_kind(shared, account, one, Event::Account));
@@ -180,6 +192,7 @@ pub(crate) async fn follow(shared: &Arc<Shared>) {
         shared.apply(events);
         if let Some(kind) = listed {
             shared.mark_listed(kind);
+            shared.view().lacks_queues &= kind != QUEUE;
         }
         due = Instant::now() + (start.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
     }
@@ -208,6 +221,12 @@ where
                 changes
                     .push(name, next)
                     .map(|change| (event(change), listed))
+            }
+            Err(failure) if name == QUEUE && is_not_installed(&failure) => {
+                warn!(%failure, "queues cannot be listed, retrying: apply the CRDs and the roles of this release");
+                shared.view().lacks_queues = true;
+                shared.mark_listed(QUEUE);
+                None
             }
             Err(failure) => {
                 shared.view().failed_at = Some(Instant::now());

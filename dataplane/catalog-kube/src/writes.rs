@@ -5,8 +5,8 @@
 //! opens its children.
 
 use anabranch_domain::catalog::{
-    Consumer, ConsumerStatus, ObjectKey, Reshard, ReshardId, ReshardKind, Shard, ShardStatus,
-    Snapshot, Stream, StreamStatus,
+    Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, Shard,
+    ShardStatus, Snapshot, Stream, StreamStatus,
 };
 use anabranch_domain::{ConsumerArn, ConsumerName, StreamName, StreamUid};
 use serde_json::{Value, json};
@@ -31,6 +31,7 @@ pub(crate) enum Kind {
     Shard,
     Reshard,
     Consumer,
+    Queue,
     Account,
 }
 
@@ -66,6 +67,7 @@ pub(crate) trait Names {
     fn shards(&self, stream: &str) -> Vec<String>;
     fn reshard(&self, stream: &str, number: u64) -> String;
     fn consumer(&self, stream: &str, consumer: &str) -> String;
+    fn queue(&self, queue: &Queue) -> String;
     /// Whether the `ConfigMap` with the account settings exists.
     fn has_account(&self) -> bool;
     fn pool(&self, stream: &str) -> String;
@@ -237,8 +239,32 @@ impl<'a> Planner<'a> {
                 self.patch(Kind::Stream, &object, &object, spec);
                 let uses = merge_patch(&rendering::recent_uses(old), &rendering::recent_uses(new));
                 self.patch_status(Kind::Stream, &object, &object, uses);
+                self.write_queues(&object, old, new);
             }
             (_, None) => {}
+        }
+    }
+
+    fn write_queues(&mut self, stream: &str, before: &Stream, after: &Stream) {
+        for (name, new) in &after.queues {
+            match before.queues.get(name) {
+                None => {
+                    let spec = rendering::new_queue_spec(new, stream);
+                    let verb = Verb::Create(json!({ "spec": spec }));
+                    self.push(Kind::Queue, self.names.queue(new), stream, verb);
+                }
+                Some(old) if old != new => {
+                    let spec =
+                        merge_patch(&rendering::queue_spec(old), &rendering::queue_spec(new));
+                    self.patch(Kind::Queue, &self.names.queue(old), stream, spec);
+                }
+                Some(_) => {}
+            }
+        }
+        for (name, old) in &before.queues {
+            if !after.queues.contains_key(name) {
+                self.push(Kind::Queue, self.names.queue(old), stream, Verb::Delete);
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anabranch_crds::DesiredStream;
 use anabranch_domain::access::{InvalidPolicy, ResourcePolicy};
-use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus, check_tag};
+use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus, Tags, check_tag};
 use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
 use anabranch_process::Entropy;
 use anabranch_shard_api::KeyFile;
@@ -34,6 +34,11 @@ pub enum ApplyError {
     /// The stream did not become active in time, or other clients keep changing it.
     #[error("timed out while applying the manifest of stream {stream}")]
     Timeout { stream: String },
+    /// The manifest has an invalid field, or changes an immutable one.
+    #[error("invalid manifest of queue {queue}: {reason}")]
+    InvalidQueue { queue: String, reason: String },
+    #[error("apply the manifest of queue {queue}")]
+    Queue { queue: String, source: CatalogError },
 }
 
 pub struct Applier<'a> {
@@ -64,17 +69,7 @@ fn validate(applier: &Applier<'_>, desired: &DesiredStream) -> Result<(), ApplyE
         stream: desired.stream_name.clone(),
         reason,
     };
-    for (key, value) in &desired.tags {
-        check_tag(key, value).map_err(|error| {
-            invalid(format!(
-                "spec.tags: {key:?}: {value:?}: {error}: use letters, digits, spaces and _ . : / = + - % @"
-            ))
-        })?;
-    }
-    if let Some(policy) = &desired.resource_policy {
-        ResourcePolicy::parse(policy)
-            .map_err(|error: InvalidPolicy| invalid(format!("spec.resourcePolicy: {error}")))?;
-    }
+    check_tags_and_policy(&desired.tags, desired.resource_policy.as_deref()).map_err(invalid)?;
     if let Some(key) = &desired.encryption_key {
         let is_known = key
             .parse::<KeyId>()
@@ -84,6 +79,21 @@ fn validate(applier: &Applier<'_>, desired: &DesiredStream) -> Result<(), ApplyE
                 "spec.encryption.keyId: {key} is not in the key file"
             )));
         }
+    }
+    Ok(())
+}
+
+pub(super) fn check_tags_and_policy(tags: &Tags, policy: Option<&str>) -> Result<(), String> {
+    for (key, value) in tags {
+        check_tag(key, value).map_err(|error| {
+            format!(
+                "spec.tags: {key:?}: {value:?}: {error}: use letters, digits, spaces and _ . : / = + - % @"
+            )
+        })?;
+    }
+    if let Some(policy) = policy {
+        ResourcePolicy::parse(policy)
+            .map_err(|error: InvalidPolicy| format!("spec.resourcePolicy: {error}"))?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use anabranch_domain::catalog::{
     AddTags, Change, DecreaseRetention, DeleteResourcePolicy, DisableEnhancedMonitoring,
     EnableEnhancedMonitoring, IncreaseRetention, PutResourcePolicy, RecordDistribution, RemoveTags,
     Resource, ScaleStream, ShardLevelMetric, StartStreamEncryption, StopStreamEncryption, Stream,
-    StreamMode, UpdateMaxRecordSize, UpdateStreamMode, UpdateStreamRecordDistribution,
+    StreamMode, Tags, UpdateMaxRecordSize, UpdateStreamMode, UpdateStreamRecordDistribution,
 };
 use anabranch_domain::{KeyId, StreamName};
 
@@ -45,9 +45,15 @@ pub(crate) fn changes(desired: &DesiredStream, stream: &Stream) -> Result<Vec<Ch
     let mut changes: Vec<Change> = settings.into_iter().flatten().collect();
     changes.extend(distribution_change(desired, stream));
     changes.extend(monitoring_changes(desired, stream));
-    changes.extend(tag_changes(desired, stream));
+    let resource = Resource::Stream(stream.name.clone());
+    changes.extend(tag_changes(&resource, &desired.tags, &stream.tags));
     changes.extend(encryption_change(desired, stream)?);
-    changes.extend(policy_change(desired, stream));
+    let current = stream.resource_policy.as_deref();
+    changes.extend(policy_change(
+        resource,
+        desired.resource_policy.clone(),
+        current,
+    ));
     changes.extend(shard_change(desired, stream));
     Ok(changes)
 }
@@ -136,27 +142,24 @@ fn monitoring_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
 }
 
 /// A manifest lists all tags. Others are removed.
-fn tag_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
-    let differs = |(key, value): &(&String, &String)| stream.tags.get(*key) != Some(*value);
-    let added: BTreeMap<String, String> = desired
-        .tags
+pub(super) fn tag_changes(resource: &Resource, requested: &Tags, current: &Tags) -> Vec<Change> {
+    let differs = |(key, value): &(&String, &String)| current.get(*key) != Some(*value);
+    let added: BTreeMap<String, String> = requested
         .iter()
         .filter(differs)
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();
-    let removed: Vec<String> = stream
-        .tags
+    let removed: Vec<String> = current
         .keys()
-        .filter(|key| !desired.tags.contains_key(*key))
+        .filter(|key| !requested.contains_key(*key))
         .cloned()
         .collect();
-    let resource = || Resource::Stream(stream.name.clone());
     let mut changes = Vec::new();
     // Removing comes first, so that a stream at the tag limit can get new tags.
     if !removed.is_empty() {
         changes.push(
             RemoveTags {
-                resource: resource(),
+                resource: resource.clone(),
                 keys: removed,
             }
             .into(),
@@ -165,7 +168,7 @@ fn tag_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
     if !added.is_empty() {
         changes.push(
             AddTags {
-                resource: resource(),
+                resource: resource.clone(),
                 tags: added,
             }
             .into(),
@@ -199,19 +202,15 @@ fn encryption_change(
     ))
 }
 
-fn policy_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
-    let resource = Resource::Stream(stream.name.clone());
-    match (&desired.resource_policy, &stream.resource_policy) {
-        (None, None) => None,
-        (None, Some(_)) => Some(DeleteResourcePolicy { resource }.into()),
-        (Some(requested), current) => {
-            let change = || PutResourcePolicy {
-                resource,
-                policy: requested.clone(),
-            };
-            (current.as_ref() != Some(requested)).then(|| change().into())
-        }
-    }
+pub(super) fn policy_change(
+    resource: Resource,
+    requested: Option<String>,
+    current: Option<&str>,
+) -> Option<Change> {
+    (requested.as_deref() != current).then(|| match requested {
+        None => DeleteResourcePolicy { resource }.into(),
+        Some(policy) => PutResourcePolicy { resource, policy }.into(),
+    })
 }
 
 /// A stream keeps its shard count if the manifest sets none. With autoscaling or on demand, the manifest's number applies

@@ -1,14 +1,14 @@
 //! Tests the planned changes, and that a second plan is empty.
 
-use anabranch_crds::{DataStream, DesiredStream};
+use anabranch_crds::{DataStream, DesiredQueue, DesiredStream, Queue};
 use anabranch_domain::catalog::{
     Account, Change, CreateStream, Snapshot, Stream, StreamBecameActive, StreamMode,
 };
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{ShardUid, StreamUid, Timestamp};
+use anabranch_domain::{QueueId, QueueUid, ShardUid, StreamUid, Timestamp};
 use serde_json::{Value, json};
 
-use super::plan;
+use super::{plan, queues};
 
 const NOW: Timestamp = Timestamp::from_secs(1_700_000_000);
 
@@ -131,4 +131,59 @@ fn after_a_plan_is_applied_only_its_reshard_is_left() {
         left.len() == 1 && left[0].starts_with("ScaleStream"),
         "{left:?}"
     );
+}
+
+/// Applies the manifest of the queue `work`, and checks that a second plan is empty.
+fn with_queue(snapshot: &Snapshot, spec: &Value) -> Result<Snapshot, String> {
+    let spec = serde_json::from_value(spec.clone()).expect("a spec");
+    let desired = DesiredQueue::of(&Queue::new("work", spec)).expect("a valid spec");
+    let plan = |snapshot: &Snapshot| queues::changes(&desired, snapshot, QueueUid::from_bits(7));
+    let changes = plan(snapshot)?.into_iter();
+    let after = changes.fold(snapshot.clone(), |it, change| apply(&it, change));
+    assert_eq!(plan(&after)?.len(), 0);
+    Ok(after)
+}
+
+#[test]
+fn a_queue_follows_its_manifest_except_for_immutable_fields() {
+    let policy = json!({ "Version": "2012-10-17", "Statement": [{
+        "Effect": "Allow", "Principal": { "AWS": "111122223333" }, "Action": "kinesis:ReceiveQueueRecords", "Resource": "*",
+    }]});
+    let first = json!({ "stream": "orders", "tags": { "a": "1" }, "resourcePolicy": policy });
+    let first = with_queue(&catalog(), &first).expect("created");
+    let id = QueueId::of_name(&"work".parse().expect("a name"));
+    assert!(
+        first
+            .queue(id)
+            .expect("a queue")
+            .1
+            .resource_policy
+            .is_some()
+    );
+
+    let second = json!({ "stream": "orders", "visibilityTimeout": "2m", "deadLetters": { "enabled": false } });
+    let second = with_queue(&first, &second).expect("updated");
+    let (_, queue) = second.queue(id).expect("a queue");
+    assert_eq!(queue.attributes.visibility_timeout_secs, 120);
+    assert_eq!(queue.attributes.max_receive_count, None);
+    assert!(queue.tags.is_empty() && queue.resource_policy.is_none());
+
+    for (spec, expected) in [
+        (json!({ "stream": "clicks" }), "there is no stream clicks"),
+        (
+            json!({ "stream": "orders", "startingPosition": { "type": "TrimHorizon" } }),
+            "spec.startingPosition is immutable, and the queue has the type Latest",
+        ),
+        (
+            json!({ "stream": "orders", "queueId": "0".repeat(32) }),
+            "spec.queueId is immutable",
+        ),
+        (
+            json!({ "stream": "orders", "queueName": "other", "queueId": id.to_string() }),
+            "the queue work has this ID",
+        ),
+    ] {
+        let error = with_queue(&second, &spec).map(drop).expect_err("rejected");
+        assert!(error.contains(expected), "{error}");
+    }
 }

@@ -32,9 +32,9 @@ struct Behind {
 impl Behind {
     fn text(&self) -> String {
         match (self.is_known, self.seconds) {
-            (true, seconds) => text(seconds),
+            (true, seconds) => age_text(seconds),
             (false, 0..MINUTE) => "unknown".to_owned(),
-            (false, seconds) => format!(">={}", text(seconds)),
+            (false, seconds) => format!(">={}", age_text(seconds)),
         }
     }
 }
@@ -103,7 +103,7 @@ impl ConsumerLagStatus {
 }
 
 /// Rounds down, because each new text is a write to the Kubernetes API.
-fn text(seconds: u64) -> String {
+pub(crate) fn age_text(seconds: u64) -> String {
     match seconds {
         0..MINUTE => "<1m".to_owned(),
         MINUTE..HOUR => format!("{}m", seconds / MINUTE),

@@ -1,6 +1,7 @@
 //! Failures of the background work on streams and pools, for their condition `Reconciled`.
 //!
-//! Such work fails for a moment whenever a pod restarts or a leader is elected. Only failures that last are reported.
+//! Such work fails for a moment whenever a pod restarts or a leader is elected. Only failures that last are reported, and those
+//! that stop the reconcile of a pool.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -18,7 +19,8 @@ const FORGET_AFTER: Duration = Duration::from_secs(90);
 #[derive(Debug)]
 struct Failure {
     text: String,
-    first: Instant,
+    /// It lasts if it happens at this time or later.
+    lasts_from: Instant,
     last: Instant,
 }
 
@@ -50,16 +52,20 @@ impl Failures {
         error: &dyn Display,
         now: Instant,
     ) {
+        let key = (stream.map(str::to_owned), work);
+        self.insert(key, error, now, now + PERIOD);
+    }
+
+    fn insert(&self, key: Key, error: &dyn Display, now: Instant, lasts_from: Instant) {
         let mut state = self.lock();
         if state.pruned_at.is_none_or(|at| at + PERIOD <= now) {
             state.failures.retain(|_, failure| failure.is_recent(now));
             state.pruned_at = Some(now);
         }
-        let key = (stream.map(str::to_owned), work);
         let known = state.failures.get(&key).filter(|it| it.is_recent(now));
         let failure = Failure {
-            text: format!("{work} failed: {error}"),
-            first: known.map_or(now, |known| known.first),
+            text: format!("{} failed: {error}", key.1),
+            lasts_from: known.map_or(lasts_from, |known| known.lasts_from.min(lasts_from)),
             last: now,
         };
         state.failures.insert(key, failure);
@@ -68,6 +74,17 @@ impl Failures {
     /// Records that `work` has failed for a pool. Its streams show the condition of the pool.
     pub fn record_pool(&self, pool: &str, work: &'static str, error: &dyn Display) {
         self.record(Some(&pool_key(pool)), work, error, Instant::now());
+    }
+
+    /// Like [`Self::record_pool`], but the failure counts as lasting at once.
+    pub fn report_pool(&self, pool: &str, work: &'static str, error: &dyn Display) {
+        let now = Instant::now();
+        self.insert((Some(pool_key(pool)), work), error, now, now);
+    }
+
+    /// Records that `work` has succeeded for a pool.
+    pub fn end_pool(&self, pool: &str, work: &'static str) {
+        self.end(Some(&pool_key(pool)), work);
     }
 
     /// Records that `work` has succeeded or made progress.
@@ -104,7 +121,7 @@ impl Failures {
         let state = self.lock();
         let from = state.failures.range((owner.map(str::to_owned), "")..);
         let mut failures = from.take_while(|((it, _), _)| it.as_deref() == owner);
-        let found = failures.find(|(_, it)| it.is_recent(now) && it.first + PERIOD <= it.last);
+        let found = failures.find(|(_, it)| it.is_recent(now) && it.lasts_from <= it.last);
         found.map(|(_, failure)| failure.text.clone())
     }
 
@@ -150,6 +167,19 @@ mod tests {
         assert_eq!(failures.lasting("orders", at(105)), None, "it has ended");
         failures.record(Some("orders"), "a reshard", &"timeout", at(106));
         assert_eq!(failures.lasting("orders", at(106)), None, "another one");
+    }
+
+    #[test]
+    fn a_reported_failure_of_a_pool_shows_at_once_and_until_a_success() {
+        let failures = Failures::default();
+        let lasting = |pool| failures.lasting_of_pool(pool, Instant::now());
+        failures.record_pool("shared", "a write", &"conflict");
+        assert_eq!(lasting("shared"), None);
+        failures.report_pool("shared", "a write", &"timeout");
+        assert_eq!(lasting("shared").unwrap(), "a write failed: timeout");
+        assert_eq!(lasting("other"), None);
+        failures.end_pool("shared", "a write");
+        assert_eq!(lasting("shared"), None);
     }
 
     #[test]

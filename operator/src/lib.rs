@@ -10,6 +10,7 @@
 //!  recovery     volumes    ─► lost Shards, orphaned logs, forced recovery
 //!  autoscaling  load       ─► Reshard, status.autoscaling of the DataStream
 //!  pipes        Pipe       ─► the pods of its function, status.lag
+//!  queues       Queue      ─► its backlog and its condition
 //!  backup       shard pods ─► restore points; a restore point ─► all objects of an empty namespace
 //!  (catalog)    Reconciler: activates, reshards, expires and deletes streams, as in a standalone node
 //! ```
@@ -41,6 +42,7 @@ pub mod namespace;
 pub mod options;
 pub mod pipes;
 pub mod pools;
+mod queues;
 pub mod recovery;
 mod removal;
 pub mod replicas;

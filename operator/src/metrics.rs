@@ -7,6 +7,7 @@ use anabranch_backup::BackupMetrics;
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::DataStream;
 use anabranch_crds::condition::{Condition, ConditionStatus, ConditionType, find};
+use anabranch_queues::QueueMetrics;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
@@ -31,6 +32,7 @@ pub struct NamespaceMetrics {
     pub consumers: ConsumerMetrics,
     pub health: HealthMetrics,
     pub pools: PoolMetrics,
+    pub queues: QueueMetrics,
     registry: Registry,
     namespace: String,
     parent: Metrics,
@@ -83,6 +85,7 @@ impl Metrics {
             consumers: ConsumerMetrics::register(&registry)?,
             health: HealthMetrics::register(&registry)?,
             pools: PoolMetrics::register(&registry)?,
+            queues: QueueMetrics::register(&registry)?,
             registry: registry.clone(),
             namespace: namespace.to_owned(),
             parent: self.clone(),

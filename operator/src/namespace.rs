@@ -17,6 +17,7 @@ use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::quota::Limits;
 use anabranch_net::{InternalTls, connector_for};
 use anabranch_process::{Clock, ClockRules, Entropy, GuardedClock, SystemClock, SystemEntropy};
+use anabranch_queues::{QueueMetrics, QueueMonitor, Queues};
 use anabranch_shard_api::{
     KeyFile, KnownAddresses, PodAddresses, RemoteShards, ShardClient, ShardLogs, StateClient,
 };
@@ -41,6 +42,7 @@ use crate::installations::Settings;
 use crate::metrics::{Metrics, NamespaceMetrics};
 use crate::pipes::PipeController;
 use crate::pools::{self, Conditions, PoolController};
+use crate::queues::QueueController;
 use crate::recovery::RecoveryController;
 use crate::removal::Removal;
 use crate::replicas::ReplicaController;
@@ -149,6 +151,27 @@ impl Tasks {
         self.tracker
             .spawn(monitor.run(snapshot, report, self.shutdown.clone()));
         (status, for_scaling)
+    }
+
+    fn monitor_queues(
+        &self,
+        namespace: &Namespace,
+        catalog: &Arc<KubernetesCatalog>,
+        pods: &Arc<RemoteShards>,
+        metrics: QueueMetrics,
+    ) {
+        let queues = Queues::new(
+            Arc::clone(catalog) as _,
+            Arc::clone(pods) as _,
+            Arc::clone(pods) as _,
+            Arc::new(SystemClock),
+            Arc::new(SystemEntropy::new()),
+        );
+        let controller = QueueController {
+            api: kube::Api::namespaced(namespace.process.client.clone(), &namespace.name),
+            catalog: Arc::clone(catalog),
+        };
+        self.spawn(controller.run(QueueMonitor { queues, metrics }, self.shutdown.clone()));
     }
 
     /// Returns when the catalog is synced.
@@ -307,6 +330,7 @@ impl Namespace {
         let (consumer_lags, lags_for_scaling) =
             tasks.monitor_consumers(&catalog, &remote, &clock, metrics.consumers.clone());
         tasks.spawn(self.pipes(metrics.pipes.clone(), &consumer_lags).run());
+        tasks.monitor_queues(self, &catalog, &remote, metrics.queues.clone());
         let autoscaling_reports = Arc::new(StatusCache::default());
         let autoscaling = Autoscaling::new(
             (events.clone(), Arc::clone(&failures)),

@@ -32,13 +32,15 @@ LAYERS = {
     "tables": "consumers shard-api state wire",
     "catalog": "crds process shard-api store",
     "catalog-kube": "catalog crds process",
-    "status": "catalog consumers shard-api wire",
-    "gateway": "catalog consumers net process shard-api status store user-files wire",
+    "queues": "catalog process shard-api",
+    "queue-state": "queues shard-api state",
+    "status": "catalog consumers queues shard-api wire",
+    "gateway": "catalog consumers net process queues shard-api status store user-files wire",
     "client": "user-files wire",
     "console": "gateway wire",
     "pipes": "bucket client consumers crds wire",
     "crds": "user-files",
-    "operator": "backup bucket catalog catalog-kube consumers crds net process shard-api user-files",
+    "operator": "backup bucket catalog catalog-kube consumers crds net process queues shard-api user-files",
 }
 NOT_IN_THE_OPERATOR = ("rocksdb", "raft")
 FILE_LINES_MAX = 600

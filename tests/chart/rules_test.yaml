@@ -502,3 +502,35 @@ tests:
             exp_annotations:
               summary: The bucket has no recent and complete restore point of the namespace a
               runbook: docs/runbooks/backup-behind.md
+
+  - name: a queue that stays at a limit, and one that touches it
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_queue_limit_reached{namespace="a", stream="s", queue="full"}', values: '1x6'}
+      - {series: 'anabranch_queue_limit_reached{namespace="a", stream="s", queue="busy"}', values: '1 1 0 1x3'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: AnabranchQueueLimitReached
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, stream: s, queue: full}
+            exp_annotations:
+              summary: Queue full of stream s has reached a limit, and holds back records
+              runbook: docs/runbooks/queue-limit-reached.md
+
+  - name: records of a queue expire, and another operator reports those of an earlier day
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_queue_expired_records{namespace="a", stream="s", queue="late", pod="o-0"}', values: '0x4 7x70'}
+      - {series: 'anabranch_queue_expired_records{namespace="a", stream="s", queue="old", pod="o-0"}', values: '9x4 stale'}
+      - {series: 'anabranch_queue_expired_records{namespace="a", stream="s", queue="old", pod="o-1"}', values: '_x6 9x70'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AnabranchQueueRecordsExpired
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, stream: s, queue: late}
+            exp_annotations:
+              summary: Records of queue late expired before their acknowledgement
+              runbook: docs/runbooks/queue-records-expired.md
+      - eval_time: 70m
+        alertname: AnabranchQueueRecordsExpired
+        exp_alerts: []

@@ -131,6 +131,12 @@ def test_columns_fit_a_terminal(kubectl):
             {"phase": "Pending", "operationsDone": 1024},
         ),
         ("StreamConsumer", f"{stream}-dashboards", {"stream": stream}, {"phase": "Creating"}),
+        (
+            "Queue",
+            f"{stream}-work",
+            {"stream": stream},
+            {"visible": 10_000_000, "inFlight": 120_000, "dead": 1_000_000, "oldest": "365d"},
+        ),
     ]
     where = f"--namespace={NAMESPACE}"
     for kind, name, spec, status in objects:

@@ -18,6 +18,7 @@ import yaml
 
 from e2e.installation import CHART, Installation, make_namespace, release
 from e2e.test_key_rotation import run
+from e2e.test_queues import acknowledge, ready_arn, receive
 from e2e.test_workload_identity import blocks
 from harness import kinesis as k
 from harness.bucket_proxy import BucketProxy, Fault
@@ -304,6 +305,31 @@ def test_volumes_that_were_rolled_back_are_reported_until_their_loss_is_accepted
     assert drill("accepted") == [b"common", b"later"]
 
 
+def half_done_queues(installation: Installation) -> dict[str, str]:
+    """A queue of a manifest and one of the API, each with an acknowledged and a waiting record. Returns their ARNs by object."""
+    kinesis = installation.kinesis()
+    kinesis.create_stream(StreamName="jobs", StreamModeDetails={"StreamMode": "ON_DEMAND"})
+    k.wait_active(kinesis, "jobs", 90)
+    installation.apply("Queue", "applied", {"stream": "jobs", "queueName": "Of.Manifest"})
+    kinesis.create_queue(QueueName="created", StreamConfigurationList=[{"StreamARN": k.stream_arn("jobs")}])
+    queues = {name: ready_arn(installation, name) for name in ("applied", "created")}
+    kinesis.put_record(StreamName="jobs", PartitionKey="a", Data=b"done")
+    for arn in queues.values():
+        assert acknowledge(kinesis, arn, installation.until("a record", lambda arn=arn: receive(kinesis, arn)))
+    kinesis.put_record(StreamName="jobs", PartitionKey="a", Data=b"waiting")
+    return queues
+
+
+def check_queues_continue(installation: Installation, queues: dict[str, str]) -> None:
+    kinesis = installation.kinesis()
+    assert [it["metadata"]["name"] for it in installation.get("queues")["items"]] == list(queues)
+    assert {name: ready_arn(installation, name) for name in queues} == queues
+    kinesis.put_record(StreamName="jobs", PartitionKey="a", Data=b"new")
+    for arn in queues.values():
+        received = [it["Data"] for _ in range(4) for it in receive(kinesis, arn)]
+        assert sorted(received) == [b"new", b"waiting"]
+
+
 def test_a_deleted_installation_returns_from_the_bucket(site: Site) -> None:
     encryption = "--set=encryption.keysSecretName=record-keys,pool.minReplicas=3"
     key_file = f"--from-literal=encryption-keys.yaml=default: {base64.b64encode(os.urandom(32)).decode()}"
@@ -321,6 +347,7 @@ def test_a_deleted_installation_returns_from_the_bucket(site: Site) -> None:
     tables.create_table(TableName="leases", AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}], **schema)
     tables.put_item(TableName="leases", Item={**LEASE["Key"], "checkpoint": {"S": "17"}})
     old.until("the pipe delivers", lambda: texts(kinesis, "copy") == [b"before"], 120)
+    queues = half_done_queues(old)
     upgraded = old.run_helm("upgrade", str(CHART), "--reuse-values", site.values())
     assert upgraded.returncode == 0, upgraded.stderr
     run(old, FIRST_POINT, site.folder)
@@ -364,6 +391,7 @@ def test_a_deleted_installation_returns_from_the_bucket(site: Site) -> None:
     assert (
         kinesis.describe_stream_consumer(ConsumerARN=consumer["ConsumerARN"])["ConsumerDescription"]["ConsumerName"] == "billing"
     )
+    check_queues_continue(new, queues)
     kinesis.put_record(StreamName="source", PartitionKey="a", Data=b"after")
     new.until("the pipe continues", lambda: b"after" in texts(kinesis, "copy"), 120)
     assert texts(kinesis, "copy") == [b"before", b"after"]

@@ -350,8 +350,7 @@ def test_conditions_follow_while_other_writes_hang(installation):
             time.sleep(1)
             return "has not responded to PATCH" in condition(installation, "Reconciled", "shardpool/shared").get("message", "")
 
-        # A reconcile reports at its end. Each of its writes, and each wait for the lock, can take the deadline of 20 seconds.
-        k.eventually(failure, seconds=150, what="the condition Reconciled")
+        k.eventually(failure, seconds=60, what="the condition Reconciled")
     k.eventually(lambda: time.sleep(1) or condition(installation, "Reconciled")["status"] == "True", seconds=60, what="the end")
 
 

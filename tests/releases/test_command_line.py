@@ -1,5 +1,6 @@
 """Scripts that were written for a release keep working: commands, flags, variables, config files and JSON output."""
 
+import json
 import os
 import re
 import shutil
@@ -102,6 +103,20 @@ def test_bench_finds_the_generator_behind_a_symbolic_link(tmp_path):
 def test_bench_has_the_exit_code_of_the_generator():
     done = run(binary(), "bench", "disk", "--no-such-flag")
     assert done.returncode == 2 and "unexpected argument '--no-such-flag'" in done.stderr
+
+
+@pytest.mark.parametrize(("flags", "records"), [(["--rounds=2"], 1000), (["--rounds=1", "--no-acknowledge"], 500)])
+def test_bench_receives_each_record_of_a_queue_once_and_deletes_it(flags: list[str], records: int) -> None:
+    with Server("--no-limits") as server:
+        load = ["--workers=3", "--shards=3", "--backlog=500", "--record-size=10", "--warmup=0s", "--duration=1m", *flags]
+        done = run(binary(), "bench", "queue", *load, "--output=json", ANABRANCH_ENDPOINT=server.endpoint)
+        assert done.returncode == 0, done.stdout + done.stderr
+        report = json.loads(done.stdout)
+        assert (report["records"], report["shards"], report["errors"]) == (records, 3, {})
+        assert ("acknowledgeLatencyMs" in report) == ("--no-acknowledge" not in flags)
+        kinesis = k.client(server)
+        k.eventually(lambda: not kinesis.list_streams()["StreamNames"], what="the stream is deleted")
+        assert kinesis.list_queues()["QueueSummaries"] == []
 
 
 def test_a_signal_for_bench_ends_the_generator():

@@ -9,7 +9,7 @@ from reference.markdown import SourceError, code, codes, document, prose, senten
 from reference.schema import Schema, type_name
 
 #: The kinds that users write come first. Others follow by name.
-FIRST = ("DataStream", "Pipe", "StreamConsumer", "Reshard", "ShardPool")
+FIRST = ("DataStream", "Pipe", "Queue", "StreamConsumer", "Reshard", "ShardPool")
 INTRODUCTION = """\
 Every field of every kind, as in `kubectl explain`. [Custom resources](../custom-resources.md) and [Pipes](../pipes.md) have
 examples. `[]` stands for each element of a list. A required field is needed only if its parent is set. "Validation" quotes the

@@ -21,6 +21,7 @@ PROCESSES = {
     "dataplane/gateway/": "gateway, standalone",
     "dataplane/net/src/certificate_metrics.rs": "gateway, shard pod, standalone",
     "dataplane/net/": "shard pod",
+    "dataplane/queues/": "operator, standalone",
     "dataplane/shard/": "shard pod, standalone",
     "dataplane/src/cluster/pipe_metrics.rs": "worker, standalone",
     "dataplane/src/standalone/clock.rs": "shard pod, standalone",
@@ -45,8 +46,8 @@ CONSTRUCTOR = re.compile(r"\b(?:Int)?(?P<type>Counter|Gauge|Histogram)(?P<has_la
 LABELS = re.compile(r'&\[((?:\s*"\w+",?)+)\s*\]|, (labels)\)')
 INTRODUCTION = """\
 Every process serves its metrics at `/metrics` of its admin port. [Monitoring](../monitoring.md) describes dashboards and
-alerts. A metric with labels appears with its first series. In the operator, the metrics of consumers have the label
-`namespace` too. In a single server, those of the autoscaler do not have it."""
+alerts. A metric with labels appears with its first series. In the operator, the metrics of consumers and queues have the
+label `namespace` too. In a single server, those of the autoscaler do not have it."""
 
 
 @dataclass(frozen=True)

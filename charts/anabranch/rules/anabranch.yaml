@@ -96,6 +96,22 @@ groups:
           summary: 'Records expired before pipe {{ $labels.pipe }} read them'
           runbook: docs/runbooks/pipe-records-expired.md
           console: '/console/pipes'
+      - alert: AnabranchQueueLimitReached
+        expr: max by (namespace, stream, queue) (anabranch_queue_limit_reached) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Queue {{ $labels.queue }} of stream {{ $labels.stream }} has reached a limit, and holds back records'
+          runbook: docs/runbooks/queue-limit-reached.md
+      # The count is stored with the queue, so another operator continues it. It has gaps while it is unknown.
+      - alert: AnabranchQueueRecordsExpired
+        expr: |
+          max by (namespace, stream, queue) (anabranch_queue_expired_records)
+            > min by (namespace, stream, queue) (min_over_time(anabranch_queue_expired_records[1h]))
+        labels: {severity: warning}
+        annotations:
+          summary: 'Records of queue {{ $labels.queue }} expired before their acknowledgement'
+          runbook: docs/runbooks/queue-records-expired.md
       - alert: AnabranchHotKey
         expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
         for: 2m

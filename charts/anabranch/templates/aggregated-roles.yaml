@@ -12,7 +12,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    resources: [datastreams, pipes, queues, reshards, shardpools, shards, streamconsumers]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -25,7 +25,7 @@ metadata:
 rules:
   # Only the operator writes shards and statuses.
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    resources: [datastreams, pipes, queues, reshards, shardpools, streamconsumers]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/scale, shardpools/scale]

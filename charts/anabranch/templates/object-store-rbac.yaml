@@ -7,7 +7,7 @@
 {{- $rules = append $rules (dict "apiGroups" (list "") "resources" (list "secrets") "verbs" (list "get" "list" (and $restores "create") | compact)) }}
 {{- end }}
 {{- if $restores }}
-{{- $rules = append $rules (dict "apiGroups" (list "anabranch.dev") "resources" (list "datastreams" "streamconsumers" "pipes") "verbs" (list "create")) }}
+{{- $rules = append $rules (dict "apiGroups" (list "anabranch.dev") "resources" (list "datastreams" "streamconsumers" "queues" "pipes") "verbs" (list "create")) }}
 {{- end }}
 {{- range $role, $rules := dict "bucket-state" (list $state) "backup" $rules }}
 {{- if $rules }}

@@ -38,6 +38,7 @@ rules:
       - shards.anabranch.dev
       - reshards.anabranch.dev
       - streamconsumers.anabranch.dev
+      - queues.anabranch.dev
       - pipes.anabranch.dev
     verbs: [get, patch]
 ---

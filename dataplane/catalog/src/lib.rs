@@ -7,6 +7,7 @@
 pub mod autoscaler;
 mod backup_report;
 mod changes;
+mod internal_stream;
 mod local;
 pub mod manifests;
 pub mod pipes;
@@ -25,6 +26,7 @@ use autoscaler::ScalingReport;
 pub use backup_report::{BackupReport, BackupState, PartialRestore};
 pub use changes::{StreamChange, stream_changes};
 use futures_util::future::BoxFuture;
+pub use internal_stream::InternalStream;
 pub use local::LocalCatalog;
 pub use resharding::Executor;
 pub use tasks::Reconciler;

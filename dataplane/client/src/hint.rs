@@ -25,11 +25,17 @@ pub(crate) fn for_error(kind: &str, message: &str) -> Option<&'static str> {
             "the consumer was deregistered, or the server was restored from an earlier backup: register it again. `anabranch tail \
              --fan-out` does so at its start"
         }
+        "ResourceNotFoundException" if message.starts_with("Queue ") => {
+            "`anabranch queue list` lists all queues with their status"
+        }
         "ResourceNotFoundException" => {
             "`anabranch streams` lists all streams. Check that --region is the region of the stream"
         }
         "ResourceInUseException" if message.contains("already exists") => {
             "choose another name, or delete the stream first"
+        }
+        "ResourceInUseException" if message.contains("has queues") => {
+            "`anabranch queue list STREAM` lists the queues of the stream"
         }
         "ResourceInUseException" => {
             "wait until the stream is ACTIVE: `anabranch streams describe STREAM` shows its status"

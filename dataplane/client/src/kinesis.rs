@@ -153,6 +153,11 @@ impl Kinesis {
         self
     }
 
+    /// How long one request may take.
+    pub const fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// Signs all further requests with these credentials.
     pub fn replace_credentials(&self, credentials: Credentials) {
         let mut signer = self.signer.write().unwrap_or_else(PoisonError::into_inner);

@@ -75,7 +75,8 @@ pub use initial_state::InitialState;
 pub use load_counts::LoadCounts;
 pub use load_history::{LoadHistory, LoadPeriod, Resolution};
 pub use names::{
-    AccountId, ConsumerArn, ConsumerName, KeyId, PodName, QueueArn, QueueName, Region, StreamArn, StreamName,
+    AccountId, ConsumerArn, ConsumerName, KeyId, PodName, QueueArn, QueueName, Region, StreamArn,
+    StreamName,
 };
 pub use record::Record;
 pub use replica::{Bootstrap, ReplicaId, node_of_disk};

@@ -1,12 +1,14 @@
 //! `anabranch completions`: prints a completion script for a shell. The script asks this program for the candidates, so it
-//! also completes the names of streams.
+//! also completes the names of streams and queues.
 
 use std::ffi::OsStr;
 use std::io::Write as _;
 
 use anabranch_client::command::{ClientArgs, Failure, Outcome, block_on};
 use anabranch_wire::Action;
-use anabranch_wire::shapes::{ListStreamsInput, ListStreamsOutput};
+use anabranch_wire::shapes::{
+    ListQueuesInput, ListQueuesOutput, ListStreamsInput, ListStreamsOutput,
+};
 use clap::{Args, Command, Parser, ValueEnum};
 use clap_complete::CompletionCandidate;
 use clap_complete::engine::ArgValueCompleter;
@@ -16,6 +18,8 @@ use clap_complete::env::{Bash, CompleteEnv, Elvish, EnvCompleter, Fish, Powershe
 const VARIABLE: &str = "ANABRANCH_COMPLETE";
 /// The most names that a shell shows at once.
 const STREAMS_MAX: i32 = 100;
+/// The largest page of `ListQueues`, which cannot start at a name.
+const QUEUES_MAX: i32 = 10_000;
 
 /// Print a shell completion script
 ///
@@ -54,21 +58,23 @@ pub(super) fn run(args: &CompletionsArgs) -> Result<Outcome, Failure> {
 
 /// Answers the script of a shell, and ends the process. Returns if no shell asks.
 pub(super) fn answer_shell(command: fn() -> Command) {
-    let with_streams = move || command().mut_subcommands(complete_streams);
-    CompleteEnv::with_factory(with_streams)
+    let with_names = move || command().mut_subcommands(complete_names);
+    CompleteEnv::with_factory(with_names)
         .var(VARIABLE)
         .complete();
 }
 
-fn complete_streams(command: Command) -> Command {
+fn complete_names(command: Command) -> Command {
     let command = command.mut_args(|arg| {
         if arg.get_id() == "stream" {
             arg.add(ArgValueCompleter::new(stream_names))
+        } else if arg.get_id() == "queue" {
+            arg.add(ArgValueCompleter::new(queue_names))
         } else {
             arg
         }
     });
-    command.mut_subcommands(complete_streams)
+    command.mut_subcommands(complete_names)
 }
 
 /// The connection from the environment.
@@ -99,6 +105,29 @@ fn stream_names(typed: &OsStr) -> Vec<CompletionCandidate> {
         return Vec::new();
     }
     let names = names.into_iter().filter(|name| name.starts_with(&typed));
+    names.map(CompletionCandidate::new).collect()
+}
+
+/// The queues whose names begin with `typed`. None if the server does not respond at once.
+fn queue_names(typed: &OsStr) -> Vec<CompletionCandidate> {
+    let typed = typed.to_string_lossy().into_owned();
+    let mut queues = Vec::new();
+    let listed = block_on(async {
+        let connection = Connection::parse_from(["anabranch", "--timeout", "1s"]);
+        let input = ListQueuesInput {
+            max_results: Some(QUEUES_MAX),
+            ..ListQueuesInput::default()
+        };
+        let kinesis = connection.client.connect()?;
+        let page: ListQueuesOutput = kinesis.call_once(Action::ListQueues, &input).await?;
+        queues = page.queue_summaries;
+        Ok(Outcome::Done)
+    });
+    if listed.is_err() {
+        return Vec::new();
+    }
+    let names = queues.into_iter().map(|queue| queue.queue_name);
+    let names = names.filter(|name| name.starts_with(&typed));
     names.map(CompletionCandidate::new).collect()
 }
 

@@ -25,6 +25,8 @@ mod memory_args;
 mod pipe;
 mod pods;
 mod put;
+mod queue;
+mod queue_status;
 mod record;
 mod records;
 mod reshard;
@@ -92,6 +94,7 @@ enum Command {
     Streams(streams::StreamsArgs),
     Shards(shards::ShardsArgs),
     Consumers(consumers::ConsumersArgs),
+    Queue(Box<queue::QueueArgs>),
     Pipe(Box<pipe::PipeArgs>),
     Reshard(reshard::ReshardArgs),
     Bench(bench::BenchArgs),
@@ -155,6 +158,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Streams(args) => block_on(streams::run(args)),
         Command::Shards(args) => block_on(shards::run(args)),
         Command::Consumers(args) => block_on(consumers::run(args)),
+        Command::Queue(args) => block_on(queue::run(*args)),
         Command::Pipe(args) => standalone::runtime(None)?.block_on(pipe::run(*args)),
         Command::Reshard(args) => block_on(reshard::run(args)),
     }

@@ -42,7 +42,6 @@ fn heading(shard: &str, record: &Record) -> String {
     format!("{time}  {shard}  {}  {key}", record.sequence_number)
 }
 
-/// UTF-8 data is written as `data`, other data in base64 as `dataBase64`, so that a reader can tell them apart.
 fn as_json(shard: &str, record: &Record) -> Value {
     let mut map = Map::new();
     map.insert("shardId".into(), json!(shard));
@@ -56,11 +55,17 @@ fn as_json(shard: &str, record: &Record) -> Value {
     if let Some(key) = record.partition_key.as_deref() {
         map.insert("partitionKey".into(), json!(key));
     }
-    match std::str::from_utf8(&record.data.0) {
-        Ok(text) => map.insert("data".into(), json!(text)),
-        Err(_) => map.insert("dataBase64".into(), json!(base64(&record.data.0))),
-    };
+    let (name, data) = data_member(&record.data.0);
+    map.insert(name.into(), data);
     Value::Object(map)
+}
+
+/// UTF-8 data is written as `data`, other data in base64 as `dataBase64`, so that a reader can tell them apart.
+pub(super) fn data_member(data: &[u8]) -> (&'static str, Value) {
+    match std::str::from_utf8(data) {
+        Ok(text) => ("data", json!(text)),
+        Err(_) => ("dataBase64", json!(base64(data))),
+    }
 }
 
 /// RFC 4648 base64 with padding.

@@ -144,7 +144,7 @@ pub(super) struct StorageArgs {
     )]
     keep_shards: bool,
 
-    /// Directory of DataStream and Pipe manifests (YAML) to apply at startup, like kubectl apply
+    /// Directory of DataStream, Queue and Pipe manifests (YAML) to apply at startup, like kubectl apply
     #[arg(long, value_name = "DIR", env = "ANABRANCH_MANIFESTS")]
     manifests: Option<PathBuf>,
 

@@ -17,6 +17,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::consumers::total_columns;
+use super::queue_status;
 
 /// Show what the streams do, and what is wrong
 ///
@@ -24,7 +25,7 @@ use super::consumers::total_columns;
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(super) struct StatusArgs {
-    /// Show this stream, with its shards, consumers and pipes
+    /// Show this stream, with its shards, consumers, queues and pipes
     stream: Option<String>,
 
     /// Show the shard pods of a cluster, with their disks and replicas
@@ -44,7 +45,7 @@ pub(super) struct StatusArgs {
 const EXAMPLES: &str = "\
 Examples:
   anabranch status                 all streams, the worst first
-  anabranch status orders          one stream: problems, shards, consumers, pipes
+  anabranch status orders          one stream: problems, shards, consumers, queues, pipes
   anabranch status orders --watch
   anabranch status --pods          shard pods, disks and replicas";
 
@@ -93,7 +94,12 @@ async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure>
         return Ok(if as_json {
             format!("{:#}", json!(list))
         } else {
-            let parts = [Some(overview(list.streams)), list.backup.map(backup)];
+            let queues = queue_status::overview(&list.streams);
+            let parts = [
+                Some(overview(list.streams)),
+                queues,
+                list.backup.map(backup),
+            ];
             parts.into_iter().flatten().collect::<Vec<_>>().join("\n\n")
         });
     };
@@ -209,6 +215,7 @@ fn describe(details: &StreamDetails) -> String {
     if !details.consumers.is_empty() {
         parts.push(consumers(&details.consumers));
     }
+    parts.extend(queue_status::describe(stream));
     if !details.pipes.is_empty() {
         parts.push(pipes(&details.pipes));
     }
@@ -343,6 +350,7 @@ mod tests {
             curve: None,
             worst_consumer: None,
             has_unknown_lag: false,
+            queues: Vec::new(),
             health: Health {
                 is_shared: false,
                 level,

@@ -21,6 +21,7 @@ use anabranch_net::{
 use anabranch_process::{
     Admin, AdminPages, Entropy, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
 };
+use anabranch_queues::Queues;
 use anabranch_shard_api::{KeyRotation, PodAddresses, RemoteShards, StateClient};
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
@@ -177,6 +178,7 @@ fn maintain(services: &Arc<Services>, process: &Process) {
     let ends = || process.stop_background.clone();
     process.spawn_background(remove_deleted_series(Arc::clone(services), ends()));
     process.spawn_background(store_positions(Arc::clone(services), ends()));
+    process.spawn_background(Arc::clone(&services.queues).run(process.stop_requests.clone()));
 }
 
 async fn services(
@@ -209,6 +211,13 @@ async fn services(
     let cache = StateCache::new(options.state_dir.clone());
     let token_key = follow_token_key(path, secret, delay, cache, process).await?;
     Ok(Arc::new(Services {
+        queues: Queues::new(
+            Arc::clone(catalog) as _,
+            Arc::clone(&shards) as _,
+            Arc::clone(&shards) as _,
+            Arc::new(SystemClock),
+            Arc::clone(&entropy),
+        ),
         catalog: Arc::clone(catalog) as Arc<dyn Catalog>,
         pipes: None,
         subscriptions: Subscriptions::new(options.bounds.subscriptions),

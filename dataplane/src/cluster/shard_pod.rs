@@ -19,6 +19,8 @@ use anabranch_net::{
 use anabranch_process::{
     AdminPages, Clock, Entropy as _, StateCache, SystemClock, SystemEntropy, logging, stop_signal,
 };
+use anabranch_queue_state::RestoreQueues;
+use anabranch_queues::protocol::OPERATION;
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
@@ -271,13 +273,14 @@ fn local_states(
     metrics: &Registry,
 ) -> anyhow::Result<LocalStates> {
     let account = account(&options.account_id, &options.region)?;
-    Ok(LocalStates::new(
+    let states = LocalStates::new(
         Arc::clone(&served.registry),
         restore_tables(&account, options.table_bytes_max),
         Arc::clone(keys),
         Arc::clone(&keeper.clock) as _,
         metrics,
-    )?)
+    )?;
+    Ok(states.with_kind(OPERATION, Arc::new(RestoreQueues)))
 }
 
 /// Reads the list of shards on this disk, and the identity of the disk.

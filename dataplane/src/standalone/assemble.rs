@@ -11,6 +11,9 @@ use anabranch_domain::catalog::{Account, Snapshot};
 use anabranch_domain::{AccountId, InitialState, Region, ShardUid};
 use anabranch_gateway::{Metrics, ResponseBudget, Services, Subscriptions};
 use anabranch_process::{Clock, Entropy, StateCache, SystemClock, SystemEntropy};
+use anabranch_queue_state::RestoreQueues;
+use anabranch_queues::protocol::OPERATION;
+use anabranch_queues::{QueueMetrics, Queues};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardMetrics, ShardRegistry, StoreMetrics, Throttles,
 };
@@ -47,6 +50,7 @@ pub(crate) struct Components {
     pub(crate) registry: Registry,
     pub(crate) store_metrics: StoreMetrics,
     pub(crate) consumer_metrics: ConsumerMetrics,
+    pub(crate) queue_metrics: QueueMetrics,
 }
 
 /// Opens the data directory and builds all components.
@@ -140,18 +144,22 @@ pub(super) async fn assemble_on(
         Arc::clone(&clock),
     ));
     served.export(&registry)?;
-    let states = Arc::new(LocalStates::new(
-        Arc::clone(&served.registry),
-        restore,
-        Arc::clone(&keys),
-        guarded,
-        &registry,
-    )?);
+    let shards = Arc::clone(&served.registry);
+    let states = LocalStates::new(shards, restore, Arc::clone(&keys), guarded, &registry)?;
+    let states = Arc::new(states.with_kind(OPERATION, Arc::new(RestoreQueues)));
+    let catalog = Arc::new(catalog);
     let first_port = options.runtime_api.port();
     let pipes = LocalPipeCatalog::open(Arc::clone(&store), Arc::clone(&entropy), first_port);
     let pipes = Arc::new(pipes.context("read the pipes")?);
     let services = Services {
-        catalog: Arc::new(catalog),
+        queues: Queues::new(
+            Arc::clone(&catalog) as _,
+            Arc::clone(&served) as _,
+            Arc::clone(&states) as _,
+            Arc::clone(&clock),
+            Arc::clone(&entropy),
+        ),
+        catalog,
         pipes: Some(Arc::clone(&pipes) as Arc<dyn PipeCatalog>),
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
         token_key: Arc::new(token_key(&*store, &*entropy).await?.into()),
@@ -175,6 +183,7 @@ pub(super) async fn assemble_on(
         pipes,
         keeper,
         consumer_metrics: ConsumerMetrics::register(&registry)?,
+        queue_metrics: QueueMetrics::register(&registry)?,
         registry,
         store_metrics,
     })

@@ -104,13 +104,13 @@ async fn start(
     Ok((components, server, backup))
 }
 
-/// Creates and updates the streams of the manifests.
+/// Creates and updates the streams and queues of the manifests.
 async fn apply_manifests(
     found: &Manifests,
     components: &assemble::Components,
 ) -> anyhow::Result<()> {
     for skipped in &found.skipped {
-        warn!(location = %skipped.location, kind = skipped.kind, "manifest skipped: not a DataStream or a Pipe");
+        warn!(location = %skipped.location, kind = skipped.kind, "manifest skipped: not a DataStream, a Queue or a Pipe");
     }
     for path in &found.skipped_files {
         warn!(path = %path.display(), "manifest skipped: not a .yaml, .yml or .json file");
@@ -124,6 +124,9 @@ async fn apply_manifests(
         entropy: &*components.services.entropy,
     };
     manifests::apply(&applier, &found.streams)
+        .await
+        .context("apply the manifests")?;
+    manifests::apply_queues(&applier, &found.queues)
         .await
         .context("apply the manifests")?;
     Ok(())

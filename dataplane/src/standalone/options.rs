@@ -30,7 +30,7 @@ pub struct StandaloneOptions {
     pub data_dir: PathBuf,
     /// Whether a copy of the directory counts as moved, so that it continues its shards.
     pub keeps_shards: bool,
-    /// A directory of `DataStream` and `Pipe` manifests (multi-document YAML) to apply at startup, like `kubectl apply`.
+    /// A directory of `DataStream`, `Queue` and `Pipe` manifests (multi-document YAML) to apply at startup, like `kubectl apply`.
     pub manifests: Option<PathBuf>,
     /// Address of the Runtime API for the first function in the manifests. Each further one uses the next port.
     pub runtime_api: SocketAddr,

@@ -41,6 +41,11 @@ pub(crate) async fn remove_deleted_series(services: Arc<Services>, stop: Cancell
 fn remove_deleted(services: &Services) {
     let streams = &services.metrics.streams;
     streams.retain(|stream| services.snapshot().streams.contains_key(stream));
+    services.metrics.queues.retain(|stream, queue| {
+        let snapshot = services.snapshot();
+        let stream = snapshot.streams.get(stream);
+        stream.is_some_and(|it| it.queues.contains_key(queue))
+    });
     // Read the tracked shards before the catalog. Otherwise a shard created in between would look deleted.
     let tracked = services.shards.tracked();
     let deleted = deleted_shards(&tracked, &services.snapshot());

@@ -20,6 +20,7 @@ use anabranch_net::{
     CertificateMetrics, ClientTimeouts, Connections, RELOAD_INTERVAL, Source, TlsFiles, WatchedFile,
 };
 use anabranch_process::{Admin, AdminPages, Clock, Entropy, StateCache};
+use anabranch_queues::QueueMonitor;
 use anabranch_shard::{ShardRegistry, StoreMetrics, record_load_history};
 use anabranch_shard_api::{KeyRotation, ShardLogs, ShardTuning};
 use anabranch_store::Store;
@@ -191,6 +192,14 @@ impl RunningServer {
         let report = move |measured: &[ConsumerLag]| lags.replace(known_lags(measured));
         let monitoring = monitor.run(snapshot, report, self.stop_background.clone());
         self.tasks.spawn(monitoring);
+        let opening = Arc::clone(&services.queues).run(self.stop_requests.clone());
+        self.tasks.spawn(opening);
+        let monitor = QueueMonitor {
+            queues: Arc::clone(&services.queues),
+            metrics: components.queue_metrics.clone(),
+        };
+        self.tasks
+            .spawn(monitor.run(|_| {}, self.stop_background.clone()));
         let storing = store_positions(Arc::clone(services), self.stop_background.clone());
         self.tasks.spawn(storing);
         self.tasks.spawn(scrubbing::scrub_periodically(

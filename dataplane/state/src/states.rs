@@ -21,6 +21,8 @@ use crate::replicated::ReplicatedState;
 pub struct LocalStates {
     registry: Arc<ShardRegistry>,
     restore: Arc<dyn Restore>,
+    /// Other kinds of state, by the operation of their requests.
+    other_kinds: HashMap<&'static str, Arc<dyn Restore>>,
     keys: Arc<KeyFile>,
     clock: Arc<dyn Clock>,
     size: IntGauge,
@@ -50,6 +52,7 @@ impl LocalStates {
         Ok(Self {
             registry,
             restore,
+            other_kinds: HashMap::new(),
             keys,
             clock,
             size,
@@ -57,7 +60,14 @@ impl LocalStates {
         })
     }
 
-    fn state(&self, shard: Arc<ShardHandle>) -> LocalState {
+    /// Adds a kind of state whose requests all have this operation. A shard has one kind: that of its first request.
+    #[must_use]
+    pub fn with_kind(mut self, operation: &'static str, restore: Arc<dyn Restore>) -> Self {
+        self.other_kinds.insert(operation, restore);
+        self
+    }
+
+    fn state(&self, shard: Arc<ShardHandle>, operation: &str) -> LocalState {
         let mut by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
         // A replica that leaves this process and returns gets another handle. The earlier one fails for good.
         if by_shard
@@ -70,7 +80,7 @@ impl LocalStates {
             let log = Arc::new(ShardLog::new(Arc::clone(&shard)));
             let replicated = ReplicatedState::new(
                 Arc::clone(&log) as Arc<dyn StateLog>,
-                Arc::clone(&self.restore),
+                Arc::clone(self.other_kinds.get(operation).unwrap_or(&self.restore)),
                 Arc::clone(&self.clock),
                 self.size.clone(),
             );
@@ -93,7 +103,7 @@ impl StateHost for LocalStates {
         encryption_key: Option<Arc<RecordKey>>,
         request: StateRequest,
     ) -> Result<StateResponse, StateError> {
-        let state = self.state(shard);
+        let state = self.state(shard, &request.operation);
         state.log.set_encryption_key(encryption_key);
         state.replicated.execute(request).await
     }

@@ -9,10 +9,10 @@ use anabranch_wire::Action;
 
 use crate::history::reshards;
 use crate::hot_keys::hottest_keys;
-use crate::overview::{consumers, recent_histories, shards, status};
+use crate::overview::{StreamReaders, consumers, recent_histories, shards, status};
 use crate::pipes::forget_stopped_workers;
 use crate::shapes::{Autoscaling, ScheduledWindow, StreamDetails};
-use crate::{Readers, Sources, traffic};
+use crate::{Readers, Sources, queues, traffic};
 
 /// The details of `stream`. `readers` has those of this stream only, and `allowed` the operations of the caller.
 pub async fn describe_stream(
@@ -22,16 +22,22 @@ pub async fn describe_stream(
     allowed: Vec<String>,
 ) -> StreamDetails {
     let histories = recent_histories(sources, std::slice::from_ref(stream));
-    let (histories, servers) = tokio::join!(histories, sources.server_problems(&readers));
+    let queues = queues::measure(sources, readers.queues);
+    let (histories, servers, queues) =
+        tokio::join!(histories, sources.server_problems(&readers), queues);
     let shards = shards(sources, stream, &histories);
     let lags: Vec<_> = readers.lags.iter().collect();
     let mut consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
     forget_stopped_workers(&mut consumers, &pipes);
-    let (mut status, problems) = status(
-        sources, stream, &histories, &shards, &consumers, &pipes, &servers,
-    )
-    .await;
+    let queues: Vec<_> = queues.iter().collect();
+    let of_stream = StreamReaders {
+        consumers: &consumers,
+        pipes: &pipes,
+        queues: &queues,
+    };
+    let (mut status, problems) =
+        status(sources, stream, &histories, &shards, of_stream, &servers).await;
     status.has_unknown_lag |= readers.unavailable.is_some();
     let scaling = sources.catalog.scaling(stream);
     let may_read = allowed.iter().any(|it| it == Action::GetRecords.name());

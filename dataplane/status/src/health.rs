@@ -19,7 +19,7 @@ const DOMINANT_KEY_SHARE: f64 = 0.5;
 /// As in the alert `AnabranchConsumerLag`.
 const LAG_MAX: Duration = Duration::from_mins(5);
 /// As in the alert `AnabranchRecordsExpire`.
-const EXPIRY_MIN: Duration = Duration::from_hours(4);
+pub(crate) const EXPIRY_MIN: Duration = Duration::from_hours(4);
 
 /// What is known about a stream.
 pub(crate) struct Facts<'a> {
@@ -350,7 +350,7 @@ fn behind(consumer: &Consumer, retention: Duration) -> Option<Problem> {
 }
 
 /// A duration in its largest unit, rounded down.
-fn duration(duration: Duration) -> String {
+pub(crate) fn duration(duration: Duration) -> String {
     match duration.as_secs() {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds / 60),
@@ -368,7 +368,7 @@ fn whole(rate: f64) -> String {
 }
 
 /// Begins with a capital letter and ends with a full stop. Names of settings stay as they are.
-fn sentence(text: &str) -> String {
+pub(crate) fn sentence(text: &str) -> String {
     let text = text.trim_end_matches('.');
     let (first, rest) = text.split_at(text.chars().next().map_or(0, char::len_utf8));
     let is_setting = (text.split([' ', '.', ':']).next())

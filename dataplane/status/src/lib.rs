@@ -1,7 +1,7 @@
 //! What streams do and what is wrong with them, for the console and the command line.
 //!
 //! ```text
-//! catalog, load histories, lags of consumers, state of pipes ─► facts ─► problems, in sentences with advice
+//! catalog, load histories, lags of consumers, state of pipes and queues ─► facts ─► problems, in sentences with advice
 //! ```
 //!
 //! **Invariant:** this crate only reads. The console and `anabranch status` show the same sentences, because both come from
@@ -16,6 +16,7 @@ mod overview;
 mod pipe_objects;
 mod pipes;
 mod pods;
+mod queues;
 mod search;
 mod servers;
 pub mod shapes;
@@ -37,6 +38,7 @@ pub use overview::{consider_possible_consumers, consumers, list_streams};
 pub use pipe_objects::with_pipe_objects;
 pub use pipes::pipes;
 pub use pods::list_pods;
+pub use queues::VisibleQueue;
 pub use search::{SearchError, SearchInput, search};
 pub use shard::describe_shard;
 
@@ -48,6 +50,7 @@ pub struct Sources<'a> {
     pub snapshot: &'a Snapshot,
     pub catalog: &'a dyn Catalog,
     pub shards: &'a dyn ShardClient,
+    pub queues: &'a anabranch_queues::Queues,
     pub keys: &'a anabranch_shard_api::KeyFile,
     pub now: Timestamp,
 }
@@ -57,12 +60,13 @@ pub struct Sources<'a> {
 pub struct Readers<'a> {
     pub lags: &'a [ConsumerLag],
     pub pipes: &'a [shapes::Pipe],
-    /// Why the tables, which have both, cannot be read.
+    pub queues: &'a [VisibleQueue<'a>],
+    /// Why the tables, which have the lags and the pipes, cannot be read.
     pub unavailable: Option<&'a str>,
 }
 
 impl Sources<'_> {
-    /// What is wrong with pods, shards, the tables and the operator.
+    /// What is wrong with pods, shards, the internal streams and the operator.
     async fn server_problems(&self, readers: &Readers<'_>) -> Servers {
         let health = self.shards.health(self.snapshot, self.now);
         let (health, of_pods) = tokio::join!(health, self.shards.server_problems(self.snapshot));
@@ -72,7 +76,12 @@ impl Sources<'_> {
         let mut shared = servers::of_tables(self.snapshot, &problems, readers.unavailable);
         shared.extend(self.catalog.is_operator_down().then(servers::operator_down));
         shared.extend((self.catalog.backup().iter()).flat_map(|it| backup::problems(it, self.now)));
-        Servers { problems, shared }
+        let of_queues = servers::of_queues(self.snapshot, &problems);
+        Servers {
+            problems,
+            shared,
+            of_queues,
+        }
     }
 
     /// The limits of a shard of `stream`.

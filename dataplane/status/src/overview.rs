@@ -11,10 +11,11 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
 use crate::hot_keys::heaviest_share;
+use crate::queues::{self, MeasuredQueue};
 use crate::servers::{Servers, with_problems};
 use crate::shapes::{
-    Consumer, ConsumerKind, ConsumerShard, Health, Lag, Level, Pipe, Problem, ShardStatus,
-    StreamStatus, WorstConsumer,
+    Consumer, ConsumerKind, ConsumerShard, Lag, Level, Pipe, Problem, ShardStatus, StreamStatus,
+    WorstConsumer,
 };
 use crate::{Readers, Sources, open_shards, traffic};
 
@@ -27,6 +28,14 @@ const CONCURRENCY: usize = 32;
 /// The traffic of shards, by shard.
 pub(crate) type Histories = HashMap<ShardUid, Vec<LoadPeriod>>;
 
+/// What reads one stream.
+#[derive(Clone, Copy)]
+pub(crate) struct StreamReaders<'a> {
+    pub(crate) consumers: &'a [Consumer],
+    pub(crate) pipes: &'a [Pipe],
+    pub(crate) queues: &'a [&'a MeasuredQueue],
+}
+
 /// The status of `streams`.
 pub async fn list_streams(
     sources: Sources<'_>,
@@ -34,21 +43,27 @@ pub async fn list_streams(
     streams: &[Arc<Stream>],
 ) -> Vec<StreamStatus> {
     let histories = recent_histories(sources, streams);
-    let (histories, servers) = tokio::join!(histories, sources.server_problems(&readers));
+    let queues = queues::measure(sources, readers.queues);
+    let (histories, servers, queues) =
+        tokio::join!(histories, sources.server_problems(&readers), queues);
+    let queues = by_stream(queues.iter(), |it| Some(it.stream.name.as_str()));
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
     let servers = &servers;
-    let (histories, lags, pipes) = (&histories, &lags, &pipes);
+    let (histories, lags, pipes, queues) = (&histories, &lags, &pipes, &queues);
     let statuses = streams.iter().map(|stream| {
         let status = async move {
             let name = stream.name.as_str();
             let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
             let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice));
             let shards = shards(sources, stream, histories);
-            let (mut status, _) = status(
-                sources, stream, histories, &shards, &consumers, &pipes, servers,
-            )
-            .await;
+            let of_stream = StreamReaders {
+                consumers: &consumers,
+                pipes: &pipes,
+                queues: queues.get(name).map_or(&[][..], Vec::as_slice),
+            };
+            let (mut status, _) =
+                status(sources, stream, histories, &shards, of_stream, servers).await;
             status.has_unknown_lag |= readers.unavailable.is_some();
             status
         };
@@ -117,10 +132,14 @@ pub(crate) async fn status(
     stream: &Stream,
     histories: &Histories,
     shards: &[ShardStatus],
-    consumers: &[Consumer],
-    pipes: &[Pipe],
+    readers: StreamReaders<'_>,
     servers: &Servers,
 ) -> (StreamStatus, Vec<Problem>) {
+    let StreamReaders {
+        consumers,
+        pipes,
+        queues,
+    } = readers;
     let periods = stream.shards.values();
     let periods = periods.filter_map(|shard| histories.get(&shard.uid));
     let periods: Vec<LoadPeriod> = periods.flatten().copied().collect();
@@ -145,7 +164,17 @@ pub(crate) async fn status(
         consumers,
         pipes,
     };
-    let problems = with_problems(stream, servers, problems(&facts));
+    let mut problems = problems(&facts);
+    problems.extend(queues::all_problems(queues, &servers.of_queues));
+    let problems = with_problems(stream, servers, problems);
+    let queues: Vec<_> = queues.iter().map(|it| it.status.clone()).collect();
+    let mut health = health(&facts, &problems);
+    health.is_shared = (problems.first()).is_some_and(|it| servers.shared.contains(it));
+    if problems.is_empty()
+        && let Some(summary) = queues::summary(&queues)
+    {
+        health.text = format!("{} {summary}", health.text);
+    }
     let worst = consumers.iter().filter_map(|it| Some((it, it.lag?)));
     let worst = worst.max_by_key(|(_, lag)| (lag.seconds, lag.records));
     let has_unknown_lag = unknown_lag(&facts).is_some();
@@ -164,10 +193,8 @@ pub(crate) async fn status(
             lag,
         }),
         has_unknown_lag,
-        health: Health {
-            is_shared: (problems.first()).is_some_and(|it| servers.shared.contains(it)),
-            ..health(&facts, &problems)
-        },
+        health,
+        queues,
     };
     (status, problems)
 }

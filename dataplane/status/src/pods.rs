@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::health::{ShardHealth, VoterState, Writes};
+use anabranch_domain::names::{QUEUES_STREAM, TABLES_STREAM};
 use anabranch_domain::{PodName, Timestamp};
 use anabranch_shard_api::{ClusterHealth, ServerProblem};
 
@@ -125,10 +126,10 @@ pub(crate) fn shard_problems(catalog: &Snapshot, cluster: &ClusterHealth) -> Vec
 
 /// A full disk is reported as a problem of its pod.
 fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
-    let effect = if stream.name.is_internal() {
-        "leases and checkpoints fail"
-    } else {
-        "puts fail, and reads may lack the newest records"
+    let effect = match stream.name.as_str() {
+        TABLES_STREAM => "leases and checkpoints fail",
+        QUEUES_STREAM => "receives and acknowledgements fail for the queues in this shard",
+        _ => "puts fail, and reads may lack the newest records",
     };
     let faults = health.describe_faults();
     Some(match health.writes {

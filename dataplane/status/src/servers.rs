@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::names::{QUEUES_STREAM, TABLES_STREAM};
 use anabranch_shard_api::{KeyFile, ServerProblem};
 
 use crate::shapes::{Level, Problem, Screen};
@@ -12,12 +13,18 @@ const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their p
     the tables. If the log is damaged, replace the volume if another pod has an intact replica, and otherwise restore a backup. If most \
     volumes are lost, `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
 
+const QUEUES_ADVICE: &str = "Queues store there which records are in flight, acknowledged or dead letters. Each queue needs one of \
+    its shards. Puts and gets of streams do not need them. `anabranch status --pods` shows all pods. If most volumes are lost, \
+    `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
+
 /// What is wrong outside the streams.
 pub(crate) struct Servers {
     /// Of pods and shards.
     pub(crate) problems: Vec<ServerProblem>,
     /// Of the tables and the operator. Every stream has them: only the tables know which streams have consumers.
     pub(crate) shared: Vec<Problem>,
+    /// Of the internal stream of the queues. Only streams with queues have them.
+    pub(crate) of_queues: Vec<Problem>,
 }
 
 /// A problem for each open shard of the streams whose key id has no key in `keys`.
@@ -44,16 +51,10 @@ pub(crate) fn of_tables(
     servers: &[ServerProblem],
     unavailable: Option<&str>,
 ) -> Vec<Problem> {
-    let internal = catalog.streams.values().filter(|it| it.name.is_internal());
-    let causes = internal.flat_map(|stream| by_cause(stream, servers));
-    let faults = causes.flat_map(BTreeMap::into_values).map(|fault| {
-        let level = if fault.is_error {
-            Level::Error
-        } else {
-            Level::Warning
-        };
-        (level, format!("Lease tables and pipes: {}", text(fault)))
-    });
+    let tables = catalog.streams.get(TABLES_STREAM).into_iter();
+    let causes = tables.flat_map(|stream| by_cause(stream, servers));
+    let faults = causes.flat_map(BTreeMap::into_values);
+    let faults = faults.map(|it| (level(it), format!("Lease tables and pipes: {}", text(it))));
     let unavailable = unavailable.map(|why| {
         (
             Level::Error,
@@ -68,6 +69,29 @@ pub(crate) fn of_tables(
         name: None,
     });
     problems.collect()
+}
+
+/// The problems of the state of queues among `servers`, one for each cause.
+pub(crate) fn of_queues(catalog: &Snapshot, servers: &[ServerProblem]) -> Vec<Problem> {
+    let queues = catalog.streams.get(QUEUES_STREAM).into_iter();
+    let causes = queues.flat_map(|stream| by_cause(stream, servers));
+    let faults = causes.filter_map(|shards| shards.into_values().next());
+    let problems = faults.map(|fault| Problem {
+        level: level(fault),
+        text: format!("State of queues: {}", text(fault)),
+        advice: QUEUES_ADVICE.to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    });
+    problems.collect()
+}
+
+const fn level(server: &ServerProblem) -> Level {
+    if server.is_error {
+        Level::Error
+    } else {
+        Level::Warning
+    }
 }
 
 pub(crate) fn operator_down() -> Problem {

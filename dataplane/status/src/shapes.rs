@@ -34,7 +34,7 @@ pub struct Problem {
     pub text: String,
     pub advice: String,
     pub screen: Screen,
-    /// The shard, consumer or pipe.
+    /// The shard, consumer or pipe. With [`Screen::Stream`], a queue: released clients reject a screen that they do not know.
     pub name: Option<String>,
 }
 
@@ -98,6 +98,48 @@ pub struct StreamStatus {
     #[serde(default)]
     pub has_unknown_lag: bool,
     pub health: Health,
+    /// Those that the caller may describe, by name.
+    #[serde(default)]
+    pub queues: Vec<QueueStatus>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct QueueStatus {
+    pub queue_name: String,
+    #[serde(rename = "QueueARN")]
+    pub queue_arn: String,
+    /// `CREATING` or `ACTIVE`. `None` if it is unknown.
+    pub status: Option<String>,
+    /// That of its worst problem.
+    pub level: Level,
+    /// `None` if it is unknown.
+    pub backlog: Option<Backlog>,
+    /// The operations of the console that the caller may use on this queue.
+    pub allowed: Vec<String>,
+}
+
+/// The records of a queue that are not acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Backlog {
+    pub visible: u64,
+    pub in_flight: u64,
+    /// Also those in flight.
+    pub dead_letters: u64,
+    pub dead_letters_in_flight: u64,
+    /// The age of the oldest record that is visible or in flight. 0 if there is none.
+    pub oldest_seconds: u64,
+    /// Records that have expired before their acknowledgement, since the queue began.
+    pub expired: u64,
+    pub state_bytes: u64,
+}
+
+impl Backlog {
+    /// Without the dead letters.
+    pub const fn unacknowledged(self) -> u64 {
+        self.visible + self.in_flight
+    }
 }
 
 /// The consumer that is furthest behind.

@@ -8,6 +8,7 @@ use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{BucketStates, KubernetesCatalog, with_causes};
 use anabranch_domain::backup::{TailError, TailReport, TailRequest};
 use anabranch_domain::catalog::{Snapshot, StreamStatus};
+use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::{PodName, StreamUid, Timestamp};
 use anabranch_shard_api::RemoteShards;
 use futures_util::StreamExt as _;
@@ -110,7 +111,13 @@ impl Installation for ClusterInstallation {
                 ));
             }
         }
-        let manifests = manifests::read(client, namespace, &streams).await;
+        // The point would have the state of queues, but not the queues.
+        if self.catalog.snapshot().streams.contains_key(QUEUES_STREAM) {
+            let listed = self.catalog.check_queues_are_listed();
+            listed.map_err(|it| with_causes(&it))?;
+        }
+        let queues = self.catalog.queue_objects();
+        let manifests = manifests::read(client, namespace, &streams, &queues).await;
         let mut resources = Resources {
             manifests: manifests.map_err(|it| with_causes(&it))?,
             key_fingerprints: self

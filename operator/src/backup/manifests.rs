@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use anabranch_crds::{DataStream, Pipe, ShardPool};
+use anabranch_catalog_kube::{QueueObject, QueueStanding};
+use anabranch_crds::{DataStream, Pipe, Queue, ShardPool};
 use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
 use kube::{Resource, ResourceExt as _};
 use serde_json::{Value, json};
@@ -24,7 +25,8 @@ pub(super) fn stream_name(object: &DataStream) -> String {
     name.unwrap_or_else(|| object.name_any())
 }
 
-/// `None` for an object that is being deleted, and for the pool of a stream, which the operator derives.
+/// `None` for an object that is being deleted, for the pool of a stream, which the operator derives, and for a queue
+/// that the API has created, which is in the catalog.
 fn manifest<T: Resource<DynamicType = ()>>(object: &impl Resource, spec: &Value) -> Option<Value> {
     let metadata = object.meta();
     let mut owners = metadata.owner_references.iter().flatten();
@@ -54,11 +56,12 @@ async fn list<T: Resource<DynamicType = ()>>(
     Ok(manifests.collect())
 }
 
-/// Pools, streams and pipes, in this order.
+/// Pools, streams, queues and pipes, in this order.
 pub(super) async fn read(
     client: &kube::Client,
     namespace: &str,
     streams: &[DataStream],
+    queues: &[QueueObject],
 ) -> kube::Result<Vec<Value>> {
     let mut all = list::<ShardPool>(client, namespace).await?;
     all.extend(
@@ -66,6 +69,11 @@ pub(super) async fn read(
             .iter()
             .filter_map(|it| manifest::<DataStream>(it, &json!(it.spec))),
     );
+    // After a restore, a duplicate could be the older object.
+    let queues = queues
+        .iter()
+        .filter(|it| !matches!(it.standing, QueueStanding::Duplicate(_)));
+    all.extend(queues.filter_map(|it| manifest::<Queue>(&it.object, &json!(it.object.spec))));
     all.extend(list::<Pipe>(client, namespace).await?);
     Ok(all)
 }
@@ -97,6 +105,28 @@ pub(super) async fn create(
         unless_present(api.create(&PostParams::default(), &object).await)?;
     }
     Ok(streams)
+}
+
+/// Creates the missing `Queue` objects whose `DataStream` is in `streams`, and returns their names. The import creates those of
+/// the other queues.
+pub(super) async fn create_queues(
+    client: &kube::Client,
+    namespace: &str,
+    manifests: &[Value],
+    streams: &[DataStream],
+) -> anyhow::Result<Vec<String>> {
+    let (api, mut names) = (api::<Queue>(client, namespace), Vec::new());
+    for manifest in manifests.iter().filter(|it| it["kind"] == "Queue") {
+        if streams
+            .iter()
+            .any(|it| manifest["spec"]["stream"] == it.name_any())
+        {
+            let object: DynamicObject = serde_json::from_value(manifest.clone())?;
+            unless_present(api.create(&PostParams::default(), &object).await)?;
+            names.push(object.name_any());
+        }
+    }
+    Ok(names)
 }
 
 pub(super) fn unless_present<T: Debug>(created: kube::Result<T>) -> kube::Result<()> {

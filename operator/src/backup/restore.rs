@@ -117,7 +117,44 @@ impl BackupController {
                 "the DataStream {name} is encrypted in the backup: set its encryption, or delete the object"
             );
         }
+        self.check_applied_queues(stream)
+    }
+
+    /// With another ID or another stream, a queue would start afresh and skip the records that wait in it.
+    fn check_applied_queues(&self, stream: &Stream) -> anyhow::Result<()> {
+        for queue in stream.queues.values() {
+            self.catalog.check_queues_are_listed()?;
+            let Some((object, id)) = self.catalog.object_of_queue(queue) else {
+                continue;
+            };
+            let of = self.catalog.object(&object.spec.stream);
+            ensure!(
+                id == queue.id
+                    && of.is_none_or(|it| manifests::stream_name(&it) == stream.name.as_str()),
+                "the Queue {} has the queueId {} and the stream {} in the backup: delete the object",
+                object.name_any(),
+                queue.id,
+                stream.name
+            );
+        }
         Ok(())
+    }
+
+    /// Returns when the watch has the objects. The import would otherwise create others.
+    async fn create_queues(&self, manifests: &[serde_json::Value]) -> anyhow::Result<()> {
+        let (client, streams) = (&self.client, self.catalog.data_streams());
+        let created = manifests::create_queues(client, &self.namespace, manifests, &streams).await;
+        let mut missing = created.context("create the Queue objects of the backup")?;
+        let seen = async {
+            while !missing.is_empty() {
+                sleep(WATCH_TIMEOUT / 100).await;
+                let known = self.catalog.queue_objects();
+                missing.retain(|name| known.iter().all(|it| it.object.name_any() != *name));
+            }
+        };
+        timeout(WATCH_TIMEOUT, seen)
+            .await
+            .context("wait for the new Queue objects")
     }
 
     /// A restore changes no Secret, so one that exists must have the keys. Only a recovery key lets the operator read it.
@@ -198,6 +235,7 @@ impl BackupController {
         let created = manifests::create(client, namespace, &found.manifests, &applied).await;
         let created = created.context("create the objects of the backup")?;
         self.wait_for_streams(&created).await?;
+        self.create_queues(&found.manifests).await?;
         let defaults = NewStreamDefaults {
             pool: args.restore_pool.clone(),
             replication_factor: args.restore_factor,

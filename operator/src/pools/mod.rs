@@ -6,6 +6,7 @@ mod candidates;
 mod claim_writes;
 mod claims;
 mod free_capacity;
+mod health;
 mod metrics;
 mod observe;
 mod occupancy;

@@ -16,10 +16,9 @@ use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::RemoteShards;
 use anyhow::Context as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::api::{ListParams, Patch, PatchParams};
-use kube::core::{DeserializeGuard, NamespaceResourceScope};
+use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tracing::{info, warn};
 
 use super::candidates::{ObservedPods, PodHealthTracker, foreign_candidates};
@@ -47,6 +46,7 @@ use crate::streams::PlacementSpec;
 const FIELD_MANAGER: &str = "anabranch-operator-pools";
 /// In the text of a failure.
 const READING: &str = "reading the ShardPool";
+const APPLYING: &str = "applying the ShardPool";
 const PLACING_CHILDREN: &str = "assigning child shards to pods";
 const WRITING_STATUS: &str = "writing the status";
 
@@ -181,37 +181,6 @@ impl PoolController {
         cache.apply(place, FIELD_MANAGER, object, generation).await
     }
 
-    /// Updates the conditions of all pools that follow from the health of their shards.
-    pub async fn write_health(&self) -> anyhow::Result<()> {
-        let api = self.api::<DeserializeGuard<ShardPool>>();
-        let factors = self.catalog.replication_factors();
-        let pools = api.list(&ListParams::default()).await?.items;
-        for guarded in pools {
-            let (Ok(pool), Some(report)) = (guarded.0, self.health.latest()) else {
-                continue;
-            };
-            let (name, previous) = (pool.name_any(), pool.status.clone().unwrap_or_default());
-            let shards = self.catalog.shards_in_pool(&name).into_iter();
-            let shards = shards.filter_map(|it| report.shards.get(&it.shard.uid));
-            let shards = shards.filter_map(|it| Some((it, *factors.get(&it.stream)?)));
-            let now = Time::from_millis(SystemClock.now().as_millis())?;
-            let conditions = status::with_health(&previous, &shards.collect::<Vec<_>>(), now);
-            if conditions == previous.conditions {
-                continue;
-            }
-            let patch = Patch::Merge(json!({
-                "metadata": { "resourceVersion": pool.resource_version() },
-                "status": { "conditions": conditions },
-            }));
-            api.patch_status(&name, &PatchParams::default(), &patch)
-                .await?;
-            for message in condition_events(&previous.conditions, &conditions) {
-                self.events.emit(&pool.object_ref(&()), message);
-            }
-        }
-        Ok(())
-    }
-
     pub(super) fn api<T>(&self) -> kube::Api<T>
     where
         T: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -332,6 +301,12 @@ async fn reconcile_pool(
     } else {
         apply_pool(pools, observed, plan, snapshot).await.map(Some)
     };
+    // The next requests may hang. Meanwhile, `write_health` shows the failure.
+    let (name, failures) = (observed.pool.name_any(), &pools.failures);
+    match &applied {
+        Ok(_) => failures.end_pool(&name, APPLYING),
+        Err(error) => failures.report_pool(&name, APPLYING, &with_causes(error.as_ref())),
+    }
     // The budget follows the health of the pods also while the pool is paused or fails.
     let applied_set = applied.as_ref().ok().and_then(|it| it.as_ref()?.1.as_ref());
     let set = applied_set.or(observed.set.as_ref());
@@ -340,8 +315,8 @@ async fn reconcile_pool(
         .await;
     match (applied, rollout.context("rollout or disruption budget")) {
         (Err(failure), _) | (_, Err(failure)) => {
-            let (pool, failure) = (observed.pool.name_any(), with_causes(failure.as_ref()));
-            warn!(pool, failure, "reconcile of pool failed, retrying");
+            let failure = with_causes(failure.as_ref());
+            warn!(pool = name, failure, "reconcile of pool failed, retrying");
             Outcome::Failed(failure)
         }
         (Ok(None), Ok(_)) => Outcome::Paused,
@@ -500,13 +475,7 @@ fn add_failure(
     conditions: &mut Vec<Condition>,
     now: Time,
 ) {
-    let kind = ConditionType::Reconciled;
-    let failure = pools
-        .failures
-        .lasting_of_pool(&pool.name_any(), Instant::now());
-    let has_problem = find(conditions, kind).is_some_and(|it| it.status == ConditionStatus::False);
-    if let Some(text) = failure.filter(|_| !has_problem) {
-        let update = ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, text);
+    if let Some(update) = pools.failure(&pool.name_any(), conditions) {
         let stored = pool.status.as_ref().map_or(&[][..], |it| &it.conditions);
         overrule(conditions, stored, update, pool.metadata.generation, now);
     }

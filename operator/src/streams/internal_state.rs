@@ -1,5 +1,5 @@
-//! Raises the replication factor of internal streams to the highest one in use. Lease tables and the positions of pipes
-//! then survive whatever their streams survive.
+//! Raises the replication factor of internal streams to the highest one in use. Lease tables, the positions of pipes and
+//! the state of queues then survive whatever their streams survive.
 
 use anabranch_crds::DataStream;
 use anabranch_domain::names::INTERNAL_PREFIX;

@@ -300,4 +300,7 @@ def test_an_explicit_deny_wins(signed, owner):
     owner.put_resource_policy(ResourceARN=arn, Policy=policy(name, "Deny", "*", "kinesis:PutRecord"))
     with k.refused("AccessDeniedException", contains="with an explicit deny in a resource-based policy"):
         owner.put_record(StreamName=name, PartitionKey="a", Data=b"d")
+    for spelling in (arn, arn.replace("arn:aws:", "arn:aws-cn:")):
+        with k.refused("AccessDeniedException", contains="with an explicit deny in a resource-based policy"):
+            owner.put_record(StreamARN=spelling, PartitionKey="a", Data=b"d")
     owner.delete_stream(StreamName=name)

@@ -367,6 +367,22 @@ data:
               summary: 'Records expired before pipe {{ $labels.pipe }} read them'
               runbook: docs/runbooks/pipe-records-expired.md
               console: '/console/pipes'
+          - alert: AnabranchQueueLimitReached
+            expr: max by (namespace, stream, queue) (anabranch_queue_limit_reached) == 1
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: 'Queue {{ $labels.queue }} of stream {{ $labels.stream }} has reached a limit, and holds back records'
+              runbook: docs/runbooks/queue-limit-reached.md
+          # The count is stored with the queue, so another operator continues it. It has gaps while it is unknown.
+          - alert: AnabranchQueueRecordsExpired
+            expr: |
+              max by (namespace, stream, queue) (anabranch_queue_expired_records)
+                > min by (namespace, stream, queue) (min_over_time(anabranch_queue_expired_records[1h]))
+            labels: {severity: warning}
+            annotations:
+              summary: 'Records of queue {{ $labels.queue }} expired before their acknowledgement'
+              runbook: docs/runbooks/queue-records-expired.md
           - alert: AnabranchHotKey
             expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
             for: 2m
@@ -561,7 +577,7 @@ metadata:
     app.kubernetes.io/component: gateway
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, streamconsumers]
+    resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
@@ -618,12 +634,15 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers]
     verbs: [get, list, watch, patch, update]
+  - apiGroups: [anabranch.dev]
+    resources: [queues]
+    verbs: [get, list, watch]
   # The pool and shards of a stream, and reshards after a change of spec.shards.
   - apiGroups: [anabranch.dev]
     resources: [shardpools, shards, reshards]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
-    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status]
+    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status, queues/status]
     verbs: [get, patch, update]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/finalizers, shardpools/finalizers, shards/finalizers, reshards/finalizers, streamconsumers/finalizers]
@@ -1385,7 +1404,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 9e8e024467eec0fc41eff1d290e821904a47f6e5839251b1123bf98280bf6abb
+        checksum/config: 88b23978345849bcdf186819f896bc3d9b19ae3d54de698b3068be8640ce54c7
     spec:
       automountServiceAccountToken: false
       securityContext:

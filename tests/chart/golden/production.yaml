@@ -328,7 +328,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    resources: [datastreams, pipes, queues, reshards, shardpools, shards, streamconsumers]
     verbs: [get, list, watch]
 ---
 # Source: anabranch/templates/aggregated-roles.yaml
@@ -349,7 +349,7 @@ metadata:
 rules:
   # Only the operator writes shards and statuses.
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    resources: [datastreams, pipes, queues, reshards, shardpools, streamconsumers]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/scale, shardpools/scale]
@@ -376,7 +376,7 @@ metadata:
     team: platform
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, streamconsumers]
+    resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
@@ -434,12 +434,15 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers]
     verbs: [get, list, watch, patch, update]
+  - apiGroups: [anabranch.dev]
+    resources: [queues]
+    verbs: [get, list, watch]
   # The pool and shards of a stream, and reshards after a change of spec.shards.
   - apiGroups: [anabranch.dev]
     resources: [shardpools, shards, reshards]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
-    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status]
+    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status, queues/status]
     verbs: [get, patch, update]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/finalizers, shardpools/finalizers, shards/finalizers, reshards/finalizers, streamconsumers/finalizers]
@@ -1372,6 +1375,22 @@ spec:
             summary: 'Records expired before pipe {{ $labels.pipe }} read them'
             runbook: docs/runbooks/pipe-records-expired.md
             console: '/console/pipes'
+        - alert: AnabranchQueueLimitReached
+          expr: max by (namespace, stream, queue) (anabranch_queue_limit_reached) == 1
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: 'Queue {{ $labels.queue }} of stream {{ $labels.stream }} has reached a limit, and holds back records'
+            runbook: docs/runbooks/queue-limit-reached.md
+        # The count is stored with the queue, so another operator continues it. It has gaps while it is unknown.
+        - alert: AnabranchQueueRecordsExpired
+          expr: |
+            max by (namespace, stream, queue) (anabranch_queue_expired_records)
+              > min by (namespace, stream, queue) (min_over_time(anabranch_queue_expired_records[1h]))
+          labels: {severity: warning}
+          annotations:
+            summary: 'Records of queue {{ $labels.queue }} expired before their acknowledgement'
+            runbook: docs/runbooks/queue-records-expired.md
         - alert: AnabranchHotKey
           expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
           for: 2m
@@ -1927,6 +1946,7 @@ rules:
       - shards.anabranch.dev
       - reshards.anabranch.dev
       - streamconsumers.anabranch.dev
+      - queues.anabranch.dev
       - pipes.anabranch.dev
     verbs: [get, patch]
 ---

@@ -363,7 +363,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, pipes, reshards, shardpools, shards, streamconsumers]
+    resources: [datastreams, pipes, queues, reshards, shardpools, shards, streamconsumers]
     verbs: [get, list, watch]
 ---
 # Source: anabranch/templates/aggregated-roles.yaml
@@ -383,7 +383,7 @@ metadata:
 rules:
   # Only the operator writes shards and statuses.
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, pipes, reshards, shardpools, streamconsumers]
+    resources: [datastreams, pipes, queues, reshards, shardpools, streamconsumers]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/scale, shardpools/scale]
@@ -409,7 +409,7 @@ metadata:
     app.kubernetes.io/component: gateway
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, streamconsumers]
+    resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
@@ -466,12 +466,15 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers]
     verbs: [get, list, watch, patch, update]
+  - apiGroups: [anabranch.dev]
+    resources: [queues]
+    verbs: [get, list, watch]
   # The pool and shards of a stream, and reshards after a change of spec.shards.
   - apiGroups: [anabranch.dev]
     resources: [shardpools, shards, reshards]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
-    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status]
+    resources: [datastreams/status, shardpools/status, shards/status, reshards/status, streamconsumers/status, queues/status]
     verbs: [get, patch, update]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/finalizers, shardpools/finalizers, shards/finalizers, reshards/finalizers, streamconsumers/finalizers]
@@ -1614,6 +1617,7 @@ rules:
       - shards.anabranch.dev
       - reshards.anabranch.dev
       - streamconsumers.anabranch.dev
+      - queues.anabranch.dev
       - pipes.anabranch.dev
     verbs: [get, patch]
 ---

@@ -265,6 +265,9 @@ pub(crate) async fn audit(state: Arc<SharedState>, gateway: Arc<Gateway>) {
         tokio::time::sleep(Duration::from_secs(2)).await;
         audit = read_all(&state, &gateway).await;
     }
+    if state.has_queue() {
+        crate::queue_workers::wait_until_empty(&gateway.services).await;
+    }
     *state.audit() = audit;
     state.enter(Phase::End);
 }

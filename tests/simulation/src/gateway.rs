@@ -11,6 +11,7 @@ use anabranch_gateway::{
     send_to_tables,
 };
 use anabranch_process::Clock;
+use anabranch_queues::Queues;
 use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, StateClient, StateRequest};
 use anabranch_wire::opaque_token::TokenKey;
 use anabranch_wire::shapes::{
@@ -55,7 +56,7 @@ pub(crate) struct GatewayHost {
 
 /// The services of a running gateway.
 pub(crate) struct Gateway {
-    services: Arc<Services>,
+    pub(crate) services: Arc<Services>,
     caller: Caller,
 }
 
@@ -86,6 +87,13 @@ impl Gateway {
         let account = catalog.snapshot().account.id;
         let shards = Arc::new(remote_shards(pods));
         let services = Services {
+            queues: Queues::new(
+                Arc::clone(&catalog) as _,
+                Arc::clone(&shards) as _,
+                Arc::clone(&shards) as _,
+                Arc::clone(&clock) as _,
+                Arc::clone(&random) as _,
+            ),
             catalog: catalog as Arc<dyn Catalog>,
             pipes: None,
             subscriptions: Subscriptions::new(16),

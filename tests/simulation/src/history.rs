@@ -63,6 +63,22 @@ pub(crate) struct CounterRead {
     pub(crate) value: u64,
 }
 
+/// A record that a queue has delivered.
+#[derive(Debug, Clone)]
+pub(crate) struct QueueDelivery {
+    pub(crate) record_id: String,
+    pub(crate) data: String,
+    /// Moment of the receive's request.
+    pub(crate) invoked: u64,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct QueueAcknowledgement {
+    pub(crate) record_id: String,
+    /// `None` without a successful response: the record may be acknowledged or not.
+    pub(crate) returned: Option<u64>,
+}
+
 /// Everything that clients observed.
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -71,6 +87,8 @@ pub(crate) struct History {
     pub(crate) high_watermarks: Vec<HighWatermark>,
     pub(crate) counter_writes: Vec<CounterWrite>,
     pub(crate) counter_reads: Vec<CounterRead>,
+    pub(crate) queue_deliveries: Vec<QueueDelivery>,
+    pub(crate) queue_acknowledgements: Vec<QueueAcknowledgement>,
     /// Records put before this moment may have expired. 0 if none have.
     pub(crate) expired_before: u64,
     /// Data of the records whose retry may have stored them again.

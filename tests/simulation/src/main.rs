@@ -19,6 +19,7 @@ mod lease_workers;
 mod network;
 mod operator;
 mod pod;
+mod queue_workers;
 mod restores;
 mod run;
 mod seeded_random;

@@ -8,6 +8,8 @@ use anabranch_catalog::Catalog;
 use anabranch_domain::quota::Limits;
 use anabranch_domain::{PodName, ReplicaId};
 use anabranch_process::{Clock, Entropy as _};
+use anabranch_queue_state::RestoreQueues;
+use anabranch_queues::protocol::OPERATION;
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
@@ -138,7 +140,8 @@ impl PodHost {
             Arc::clone(&keys),
             Arc::clone(&self.clock) as _,
             &prometheus::Registry::new(),
-        )?;
+        )?
+        .with_kind(OPERATION, Arc::new(RestoreQueues));
         let service = ShardServer {
             served: Arc::new(served),
             manifest,

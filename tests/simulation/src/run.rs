@@ -57,7 +57,7 @@ pub(crate) fn run(seed: u64, size: Size, are_all_faults_allowed: bool, disks: &P
     }
     let history = simulation.state.recorder.lock();
     let audit = simulation.state.audit();
-    invariants::check(&history, &audit);
+    invariants::check(&history, &audit, simulation.state.has_queue());
     let of_bucket = simulation.state.bucket.as_ref().map(|bucket| {
         let (all, in_reshards) = simulation.disasters.restore_all(seed, &history, &audit);
         let reads = bucket.cold_reads();
@@ -70,10 +70,11 @@ pub(crate) fn run(seed: u64, size: Size, are_all_faults_allowed: bool, disks: &P
         .count();
     trace::note(|| {
         format!(
-            "{acked} of {} records acknowledged, {} reads, {} lease writes, {} shards{}",
+            "{acked} of {} records acknowledged, {} reads, {} lease writes, {} deliveries of a queue, {} shards{}",
             history.puts.len(),
             history.reads.len(),
             history.counter_writes.len(),
+            history.queue_deliveries.len(),
             audit.shards.len(),
             of_bucket.as_deref().unwrap_or_default()
         )
@@ -296,6 +297,9 @@ async fn serve(
     let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));
     let worker = lease_workers::work(of, through, format!("{name}.w"), Arc::clone(&random));
     tokio::spawn(worker);
+    if state.has_queue() {
+        crate::queue_workers::start(&state, &gateway.services, &name, &random)?;
+    }
     let consumer = format!("{name}.c");
     let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));
     tokio::spawn(clients::consume(of, through, consumer, Arc::clone(&random)));

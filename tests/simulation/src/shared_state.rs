@@ -74,6 +74,11 @@ impl SharedState {
         })
     }
 
+    /// Lower seeds have no queue, so that those that have found errors keep their course.
+    pub(crate) fn has_queue(&self) -> bool {
+        self.size == Size::Small && self.seed >= 10_000 && self.seed.is_multiple_of(2)
+    }
+
     pub(crate) fn phase(&self) -> Phase {
         match self.phase.load(Ordering::Relaxed) {
             0 => Phase::Setup,

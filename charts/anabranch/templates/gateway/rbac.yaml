@@ -22,7 +22,7 @@ metadata:
     {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
 rules:
   - apiGroups: [anabranch.dev]
-    resources: [datastreams, streamconsumers]
+    resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]

@@ -8,6 +8,7 @@ import { AllConsumersPage } from './consumers/all-consumers-page';
 import { AllPipesPage } from './consumers/all-pipes-page';
 import { ConsumersPage } from './consumers/consumers-page';
 import { PodsPage } from './pods/pods-page';
+import { QueuesPage } from './queues/queues-page';
 import { RecordsPage } from './records/records-page';
 import { path, to } from './router';
 import { ShardPage } from './shard/shard-page';
@@ -50,6 +51,7 @@ function Screen() {
     if (part === undefined) return <StreamPage key={name} name={name} />;
     if (part === 'shards' && id) return <ShardPage key={`${name} ${id}`} stream={name} shard={id} />;
     if (part === 'consumers') return <ConsumersPage key={name} stream={name} />;
+    if (part === 'queues') return <QueuesPage key={name} stream={name} />;
     if (part === 'records') return <RecordsPage key={name} stream={name} />;
     if (part === 'autoscaler') return <AutoscalerPage key={name} stream={name} />;
   }

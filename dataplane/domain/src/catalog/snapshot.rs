@@ -123,12 +123,13 @@ impl Snapshot {
         }
         self.totals.add(&stream);
         let name = stream.name.clone();
-        if let Some(before) = self.streams.insert(name, Arc::clone(&stream)) {
+        let queues: Vec<_> = stream.queues.values().map(|it| it.id).collect();
+        if let Some(before) = self.streams.insert(name.clone(), stream) {
             self.totals.subtract(&before);
             self.remove_queues_of(&before);
         }
-        for queue in stream.queues.values() {
-            self.queue_streams.insert(queue.id, stream.name.clone());
+        for id in queues {
+            self.queue_streams.insert(id, name.clone());
         }
     }
 

@@ -8,7 +8,8 @@ mod text;
 pub use account::{AccountId, InvalidAccountId, InvalidRegion, Region};
 pub use arn::{ConsumerArn, InvalidArn, QueueArn, StreamArn};
 pub use text::{
-    ConsumerName, INTERNAL_PREFIX, InvalidName, KeyId, PodName, QUEUES_STREAM, QueueName, StreamName, TABLES_STREAM,
+    ConsumerName, INTERNAL_PREFIX, InvalidName, KeyId, PodName, QUEUES_STREAM, QueueName,
+    StreamName, TABLES_STREAM,
 };
 
 #[cfg(test)]

@@ -40,7 +40,9 @@ impl CallRate {
             _ if operation.contains("QueueRecords") => return None,
             "DescribeLimits" => (1, CallScope::Account),
             "DescribeStream" | "UpdateShardCount" => (10, CallScope::Account),
-            "DescribeQueue" | "DescribeStreamConsumer" | "DescribeStreamSummary" => (20, CallScope::Account),
+            "DescribeQueue" | "DescribeStreamConsumer" | "DescribeStreamSummary" => {
+                (20, CallScope::Account)
+            }
             "ListShards" => (1_000, CallScope::Stream),
             _ => (5, CallScope::Account),
         };

@@ -1,29 +1,27 @@
 //! Sends DynamoDB requests to the tables, which an internal stream with one shard replicates.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use anabranch_catalog::InternalStream;
 use anabranch_domain::access::{Caller, EVERY_RESOURCE};
-use anabranch_domain::catalog::{Account, CreateStream, Snapshot, Stream, StreamMode};
-use anabranch_domain::feature_level::{self, FeatureLevel};
+use anabranch_domain::catalog::{Account, Stream};
+use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::names::TABLES_STREAM;
-use anabranch_domain::{ShardUid, StreamName, StreamUid};
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use anabranch_wire::dynamodb::{TableOperation, limits};
 use anabranch_wire::protocol::Response;
 use anabranch_wire::service::ServiceCall;
 use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
-use tokio::time::{Instant, sleep, timeout_at};
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 use super::check_permission;
 use crate::services::Services;
 
 /// How long a request waits while the stream is created or has no leader. Shorter than the timeouts of the SDKs.
 const TIME_LIMIT: Duration = Duration::from_secs(8);
-/// How often a request tries to create the stream.
-const CREATE_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause before a request is sent again. It doubles up to 16 times this value.
 const BACKOFF: Duration = Duration::from_millis(20);
 
@@ -132,61 +130,14 @@ async fn stream(
     services: &Services,
     deadline: Instant,
 ) -> Result<std::sync::Arc<Stream>, StateError> {
-    let serving = |snapshot: &Snapshot| {
-        let stream = snapshot.streams.get(TABLES_STREAM);
-        stream.filter(|stream| stream.is_serving()).cloned()
+    let tables = InternalStream {
+        name: TABLES_STREAM,
+        shard_count: 1,
+        level: FeatureLevel::REPLICATED_STATE,
     };
-    let mut versions = services.catalog.subscribe();
-    loop {
-        let snapshot = services.snapshot();
-        if let Some(stream) = serving(&snapshot) {
-            return Ok(stream);
-        }
-        let mut level = Ok(());
-        if !snapshot.streams.contains_key(TABLES_STREAM) && services.catalog.is_current() {
-            let mut pods = services.shards.feature_levels(&snapshot).await;
-            pods.retain(|pod, _| services.catalog.may_place_new_stream_on(pod));
-            level = feature_level::require_of_pool(FeatureLevel::REPLICATED_STATE, &pods);
-            if level.is_ok() {
-                create(services).await;
-            }
-        }
-        if Instant::now() >= deadline {
-            return Err(match level {
-                Ok(()) => unavailable("their stream is still being created"),
-                Err(reason) => {
-                    unavailable(&format!("their stream cannot be created yet: {reason}"))
-                }
-            });
-        }
-        let next_attempt = deadline.min(Instant::now() + CREATE_INTERVAL);
-        // A change of the catalog may be the creation.
-        if let Ok(Err(_)) = timeout_at(next_attempt, versions.changed()).await {
-            return Err(unavailable("the server is stopping"));
-        }
-    }
-}
-
-async fn create(services: &Services) {
-    let name: StreamName = TABLES_STREAM.parse().expect("a valid name");
-    let change = CreateStream {
-        name,
-        uid: StreamUid::from_bits(services.entropy.random_u128()),
-        mode: StreamMode::Provisioned,
-        shard_uids: vec![ShardUid::from_bits(services.entropy.random_u128())],
-        tags: BTreeMap::new(),
-        max_record_size_kib: None,
-        warm_throughput_mibps: None,
-        record_distribution: None,
-    };
-    match services.catalog.commit(change.into()).await {
-        Ok(_) => info!(
-            stream = TABLES_STREAM,
-            "created the stream that replicates the tables"
-        ),
-        // Another request or gateway may have created it.
-        Err(error) => warn!(stream = TABLES_STREAM, %error, "stream of the tables not created"),
-    }
+    let (catalog, shards) = (&*services.catalog, &*services.shards);
+    let stream = tables.wait_or_create(catalog, shards, &*services.entropy, deadline);
+    stream.await
 }
 
 fn unavailable(text: &str) -> StateError {

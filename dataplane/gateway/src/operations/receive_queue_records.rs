@@ -75,8 +75,8 @@ async fn receive(
     if response.is_ok() {
         counters.count_receive(path, &deliveries);
     } else {
-        let receipts = deliveries.iter().map(|it| it.receipt).collect();
-        services.queues.give_back(stream, queue, receipts);
+        let receipts: Vec<_> = deliveries.iter().map(|it| it.receipt).collect();
+        services.queues.give_back(stream, queue, &receipts);
     }
     response
 }

@@ -1,28 +1,33 @@
 //! `ListStreamStatus`, `DescribeStreamStatus`, `DescribeStreamHistory`, `DescribeShardStatus` and `ListPodStatus`: what
 //! streams do, and what is wrong.
 //!
-//! A caller sees the streams that it may describe. Consumers and pipes need the permission for `ListStreamConsumers`, and
-//! partition keys that for `GetRecords`.
+//! A caller sees the streams that it may describe. Consumers and pipes need the permission for `ListStreamConsumers`,
+//! partition keys that for `GetRecords`, and each queue that for `DescribeQueue`.
 
 use std::sync::Arc;
 
 use anabranch_consumers::ConsumerLag;
 use anabranch_domain::access::{Caller, EVERY_RESOURCE};
 use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::{ShardId, StreamName, Timestamp};
 use anabranch_status::shapes::{
     Pipe, PodList, ShardDetails, StreamDetails, StreamHistory, StreamList,
 };
 use anabranch_status::{
-    HistoryRange, Readers, Sources, consider_possible_consumers, describe_history, describe_shard,
-    describe_stream, list_pods, list_streams,
+    HistoryRange, Readers, Sources, VisibleQueue, consider_possible_consumers, describe_history,
+    describe_shard, describe_stream, list_pods, list_streams,
 };
-use anabranch_wire::{Action, ApiError, ErrorKind};
+use anabranch_wire::shapes::{
+    DescribeQueueInput, ReceiveDeadLetterQueueRecordsInput, RestoreDeadLetterQueueRecordsInput,
+    UpdateDeadLetterQueueRecordsVisibilityInput,
+};
+use anabranch_wire::{Action, ApiError, ErrorKind, Request};
 use serde::Deserialize;
 
 use super::{OwnOperation, find_stream, parse, pipes};
 use crate::aws_services::check_permission;
-use crate::request::authorize::check_stream;
+use crate::request::authorize::{self, check_stream};
 use crate::services::Services;
 
 /// The operations of Kinesis that the console offers.
@@ -65,6 +70,7 @@ pub(super) fn sources<'a>(
         snapshot,
         catalog: &*services.catalog,
         shards: &*services.shards,
+        queues: &services.queues,
         keys: &services.keys,
         now,
     }
@@ -118,9 +124,11 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
     let pipes: Vec<Pipe> = (all.pipes.into_iter())
         .filter(|pipe| may_see_readers(Some(&pipe.stream_name)))
         .collect();
+    let queues = visible_queues(services, caller, &visible);
     let readers = Readers {
         lags: &lags,
         pipes: &pipes,
+        queues: &queues,
         unavailable: all.unavailable.as_deref(),
     };
     let sources = sources(services, &snapshot, now);
@@ -136,15 +144,19 @@ pub(super) async fn list(services: &Services, caller: &Caller) -> Result<StreamL
 }
 
 /// The pods of the streams that the caller may describe. Each of these streams needs the tables, so their pods count too.
+/// Those with the state of queues count if the caller may describe a queue.
 pub(super) async fn pods(services: &Services, caller: &Caller) -> PodList {
     let (snapshot, now) = (services.snapshot(), services.now());
-    let (internal, mut visible): (Vec<_>, Vec<_>) = snapshot
+    let (mut internal, mut visible): (Vec<_>, Vec<_>) = snapshot
         .streams
         .values()
         .cloned()
         .partition(|it| it.name.is_internal());
     visible.retain(|it| check_stream(services, caller, Action::DescribeStreamSummary, it).is_ok());
     let is_unlimited = caller.is_unlimited_in(snapshot.account.id);
+    if !is_unlimited && visible_queues(services, caller, &visible).is_empty() {
+        internal.retain(|it| it.name.as_str() != QUEUES_STREAM);
+    }
     if is_unlimited || !visible.is_empty() {
         visible.extend(internal);
     }
@@ -176,9 +188,11 @@ pub(super) async fn describe(
         .iter()
         .filter(|lag| lag.stream.as_ref() == Some(&stream.name));
     let lags: Vec<_> = lags.cloned().collect();
+    let queues = visible_queues(services, caller, std::slice::from_ref(stream));
     let readers = Readers {
         lags: &lags,
         pipes: &pipes,
+        queues: &queues,
         unavailable: all.unavailable.as_deref(),
     };
     let sources = sources(services, &snapshot, now);
@@ -230,6 +244,53 @@ fn visible_stream<'a>(
     let stream = find_stream(snapshot, name)?;
     check_stream(services, caller, Action::DescribeStreamSummary, stream)?;
     Ok(stream)
+}
+
+/// The queues of `streams` that `caller` may describe.
+fn visible_queues<'a>(
+    services: &Services,
+    caller: &Caller,
+    streams: &'a [Arc<Stream>],
+) -> Vec<VisibleQueue<'a>> {
+    let snapshot = services.snapshot();
+    let may = |request: &Request| authorize::check(services, caller, request).is_ok();
+    let mut visible = Vec::new();
+    for stream in streams {
+        for queue in stream.queues.values() {
+            let queue_arn = snapshot.account.queue_arn(queue.id).to_string();
+            let offered = offered_for_queue(&queue_arn);
+            if may(&Request::DescribeQueue(DescribeQueueInput { queue_arn })) {
+                let allowed = offered.iter().filter(|it| may(it));
+                let allowed = allowed.map(|it| it.action().name().to_owned()).collect();
+                visible.push(VisibleQueue {
+                    stream,
+                    queue,
+                    allowed,
+                });
+            }
+        }
+    }
+    visible
+}
+
+/// The requests that the console makes for a queue, as far as permissions depend on them.
+fn offered_for_queue(arn: &str) -> [Request; 3] {
+    [
+        Request::ReceiveDeadLetterQueueRecords(ReceiveDeadLetterQueueRecordsInput {
+            queue_arn: arn.to_owned(),
+            ..Default::default()
+        }),
+        Request::RestoreDeadLetterQueueRecords(RestoreDeadLetterQueueRecordsInput {
+            queue_arn: arn.to_owned(),
+            entries: Vec::new(),
+        }),
+        Request::UpdateDeadLetterQueueRecordsVisibility(
+            UpdateDeadLetterQueueRecordsVisibilityInput {
+                queue_arn: arn.to_owned(),
+                entries: Vec::new(),
+            },
+        ),
+    ]
 }
 
 /// The operations that `caller` may use on the stream.

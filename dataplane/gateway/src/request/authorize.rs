@@ -142,10 +142,7 @@ fn check_new_queue(
     // The operation rejects further streams.
     let given = input.stream_configuration_list.first();
     let given = given.map_or("", |it| it.stream_arn.as_str());
-    // Patterns match text, and the lookup of the stream ignores the partition.
-    let stream_arn = given
-        .parse::<StreamArn>()
-        .map_or_else(|_| given.to_owned(), |it| it.to_string());
+    let stream_arn = canonical(given);
     let tagging = input.tags.as_ref().map(|_| Action::TagResource);
     for action in [Action::CreateQueue].into_iter().chain(tagging) {
         decide_for_queue(caller, action.permission(), &arn, Some(&stream_arn), None)
@@ -167,10 +164,18 @@ fn resource_arn(snapshot: &Snapshot, request: &Request) -> Option<String> {
         .into_iter()
         .find_map(|member| request.text(member));
     if let Some(arn) = given {
-        return Some(arn.to_owned());
+        return Some(canonical(arn));
     }
     let stream = StreamName::from_str(request.stream_name()?).ok()?;
     Some(snapshot.account.stream_arn(&stream).to_string())
+}
+
+/// Policies match the text of an ARN, but a lookup ignores its partition and the leading zeros of a consumer's time.
+fn canonical(arn: &str) -> String {
+    let of_consumer = arn.parse::<ConsumerArn>().map(|it| it.to_string());
+    let of_stream = |_| arn.parse::<StreamArn>().map(|it| it.to_string());
+    let known = of_consumer.or_else(of_stream);
+    known.unwrap_or_else(|_| arn.to_owned())
 }
 
 fn check_arn(

@@ -170,6 +170,10 @@ pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
             "DataStream {name} skipped: not a Pipe or a Secret"
         ));
     }
+    for queue in &manifests.queues {
+        let name = &queue.queue_name;
+        print_message(&format!("Queue {name} skipped: not a Pipe or a Secret"));
+    }
     for skipped in &manifests.skipped {
         let location = &skipped.location;
         print_message(&format!("{location} skipped: not a Pipe or a Secret"));

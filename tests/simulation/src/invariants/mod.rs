@@ -9,6 +9,7 @@ mod logs_agree;
 mod one_owner;
 mod order_per_key;
 mod ordinals_without_gaps;
+mod queue_delivers_until_acknowledged;
 mod ranges_tile;
 mod tips_are_current;
 
@@ -20,7 +21,8 @@ use crate::history::{Audit, History};
 use crate::trace;
 
 /// Checks all invariants that need the complete history.
-pub(crate) fn check(history: &History, audit: &Audit) {
+pub(crate) fn check(history: &History, audit: &Audit, has_queue: bool) {
+    let of_queue = has_queue.then(|| queue_delivers_until_acknowledged::check(history, audit));
     let all = [
         ("acked is durable", acked_is_durable::check(history, audit)),
         (
@@ -33,6 +35,10 @@ pub(crate) fn check(history: &History, audit: &Audit) {
         ("linearizable", linearizable::check(history)),
         ("tips are current", tips_are_current::check(history)),
         ("leases are exclusive", leases_are_exclusive::check(history)),
+        (
+            "queue delivers until acknowledged",
+            of_queue.unwrap_or_default(),
+        ),
     ];
     for (invariant, violations) in all {
         for what in violations.iter().take(5) {

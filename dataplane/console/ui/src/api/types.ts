@@ -34,8 +34,36 @@ export type Problem = {
   Text: string;
   Advice: string;
   Screen: 'stream' | 'shard' | 'consumers' | 'pipes' | 'autoscaler';
+  /** With the screen `stream`, the name of a queue. */
   Name: string | null;
 };
+
+export type QueueAction =
+  'ReceiveDeadLetterQueueRecords' | 'RestoreDeadLetterQueueRecords' | 'UpdateDeadLetterQueueRecordsVisibility';
+
+export type Backlog = { Visible: number; InFlight: number; DeadLetters: number; OldestSeconds: number };
+
+export type Queue = {
+  QueueName: string;
+  QueueARN: string;
+  /** `null` if it is unknown, as is `Backlog`. */
+  Status: 'CREATING' | 'ACTIVE' | null;
+  Level: Level;
+  Backlog: Backlog | null;
+  Allowed: QueueAction[];
+};
+
+export type QueueRecord = {
+  ReceiptHandle: string;
+  RecordId: string;
+  PartitionKey?: string;
+  Data: string;
+  /** In seconds, as in the Kinesis API. */
+  ApproximateArrivalTimestamp: number;
+  ReceiveCount: number;
+};
+
+type EntryResults = { Failed: { ReceiptHandle: string; ErrorCode: string; ErrorMessage?: string }[] };
 
 export type StreamStatus = Rates & {
   StreamName: string;
@@ -46,6 +74,7 @@ export type StreamStatus = Rates & {
   WorstConsumer: { ConsumerName: string; Lag: Lag } | null;
   HasUnknownLag: boolean;
   Health: { Level: Level; Text: string; IsShared: boolean };
+  Queues: Queue[];
 };
 
 export type Consumer = {
@@ -251,6 +280,15 @@ export type Operations = {
     { StreamName: string; ShardCount: number },
   ];
   PutRecord: [{ StreamName: string; PartitionKey: string; Data: string }, { ShardId: string; SequenceNumber: string }];
+  ReceiveDeadLetterQueueRecords: [
+    { QueueARN: string; WaitTimeSeconds: number; VisibilityTimeoutSeconds: number },
+    { QueueRecords: QueueRecord[] },
+  ];
+  RestoreDeadLetterQueueRecords: [{ QueueARN: string; Entries: { ReceiptHandle: string }[] }, EntryResults];
+  UpdateDeadLetterQueueRecordsVisibility: [
+    { QueueARN: string; Entries: { ReceiptHandle: string; VisibilityTimeoutSeconds: number }[] },
+    EntryResults,
+  ];
   SplitShard: [{ StreamName: string; ShardToSplit: string; NewStartingHashKey: string }, unknown];
   MergeShards: [{ StreamName: string; ShardToMerge: string; AdjacentShardToMerge: string }, unknown];
 };

@@ -9,6 +9,10 @@ import { bytes, count, shortShardId } from '../format';
 import { to } from '../router';
 
 const INTERNAL_PREFIX = 'anabranch.internal.';
+const INTERNAL_TITLES: Record<string, string> = {
+  'anabranch.internal.tables': 'Lease tables and pipes',
+  'anabranch.internal.queues': 'State of queues',
+};
 
 export function PodsPage() {
   const { data, error } = usePolled('ListPodStatus', {}, 3);
@@ -75,7 +79,7 @@ function Faults({ list }: { list: PodList }) {
             <LevelMark level={level} />
             <p>{text}</p>
             {stream.startsWith(INTERNAL_PREFIX) ? (
-              <span>Lease tables and pipes</span>
+              <span>{INTERNAL_TITLES[stream] ?? stream}</span>
             ) : (
               <a href={to('streams', stream, 'shards', shard)}>
                 {stream}, shard {shortShardId(shard)} →

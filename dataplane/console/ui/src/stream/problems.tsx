@@ -18,7 +18,7 @@ function linkOf(stream: string, { Screen: screen, Name: name }: Problem): { href
     case 'autoscaler':
       return { href: to('streams', stream, 'autoscaler'), title: 'Autoscaler' };
     case 'stream':
-      return null;
+      return name ? { href: `${to('streams', stream, 'queues')}#${encodeURIComponent(name)}`, title: name } : null;
   }
 }
 

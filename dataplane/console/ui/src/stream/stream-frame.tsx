@@ -17,14 +17,28 @@ export function may(stream: StreamDetails, action: Action): boolean {
   return stream.Allowed.includes(action) && !(session.value?.IsReadOnly && CHANGES.includes(action));
 }
 
-type Screen = 'overview' | 'records' | 'consumers' | 'autoscaler';
+type Screen = 'overview' | 'records' | 'consumers' | 'queues' | 'autoscaler';
 
 const TITLES: Record<Screen, string> = {
   overview: 'Overview',
   records: 'Records',
   consumers: 'Consumers and pipes',
+  queues: 'Queues',
   autoscaler: 'Autoscaler',
 };
+
+function hasTab(screen: Screen, stream: StreamDetails | null): boolean {
+  switch (screen) {
+    case 'records':
+      return stream !== null && (may(stream, 'GetRecords') || may(stream, 'PutRecord'));
+    case 'consumers':
+      return stream !== null && may(stream, 'ListStreamConsumers');
+    case 'queues':
+      return stream !== null && stream.Queues.length > 0;
+    default:
+      return true;
+  }
+}
 
 type Props = {
   name: string;
@@ -34,13 +48,7 @@ type Props = {
 
 export function StreamFrame({ name, screen, children }: Props) {
   const { data: stream, error, refresh } = usePolled('DescribeStreamStatus', { StreamName: name }, 2);
-  const screens = (Object.keys(TITLES) as Screen[]).filter(
-    (it) =>
-      it === screen ||
-      (it === 'records'
-        ? stream && (may(stream, 'GetRecords') || may(stream, 'PutRecord'))
-        : it !== 'consumers' || (stream && may(stream, 'ListStreamConsumers'))),
-  );
+  const screens = (Object.keys(TITLES) as Screen[]).filter((it) => it === screen || hasTab(it, stream));
   return (
     <>
       <p class="path">

@@ -15,6 +15,7 @@ const stream = (StreamName: string, Level: Level, IncomingBytes: number, seconds
   ThrottledRecords: 0,
   WorstConsumer: seconds === null ? null : { ConsumerName: 'c', Lag: { Records: 1, Seconds: seconds } },
   HasUnknownLag: false,
+  Queues: [],
   Health: { Level, Text: '', IsShared: false },
 });
 

@@ -54,7 +54,11 @@ impl RegisterConsumer {
 }
 
 /// Queues and enhanced fan-out consumers share one quota.
-pub(super) fn check_consumer_quota(edit: &CatalogEdit, stream: &Stream, now: Timestamp) -> Result<(), ChangeError> {
+pub(super) fn check_consumer_quota(
+    edit: &CatalogEdit,
+    stream: &Stream,
+    now: Timestamp,
+) -> Result<(), ChangeError> {
     let has_advantage = stream.mode == StreamMode::OnDemand
         && edit.snapshot.account.billing_commitment.is_enabled_at(now);
     let limits = edit.limits();

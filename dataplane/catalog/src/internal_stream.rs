@@ -1,0 +1,89 @@
+//! Creates the streams that replicate internal state, when they are first needed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_domain::catalog::{CreateStream, Stream, StreamMode};
+use anabranch_domain::feature_level::{self, FeatureLevel};
+use anabranch_domain::{ShardUid, StreamUid};
+use anabranch_process::Entropy;
+use anabranch_shard_api::{ShardClient, StateError};
+use tokio::time::{Instant, timeout_at};
+use tracing::{info, warn};
+
+use crate::Catalog;
+
+/// Time between attempts to create a stream.
+const CREATE_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Copy, Debug)]
+pub struct InternalStream {
+    pub name: &'static str,
+    pub shard_count: usize,
+    /// What the pods must understand.
+    pub level: FeatureLevel,
+}
+
+impl InternalStream {
+    /// Returns the stream once it serves. Creates it if it does not exist, once the pods of its pool understand it.
+    pub async fn wait_or_create(
+        self,
+        catalog: &dyn Catalog,
+        shards: &dyn ShardClient,
+        entropy: &dyn Entropy,
+        deadline: Instant,
+    ) -> Result<Arc<Stream>, StateError> {
+        let unavailable = |text: &str| StateError::Unavailable(text.to_owned());
+        let mut versions = catalog.subscribe();
+        loop {
+            let snapshot = catalog.snapshot();
+            let stream = snapshot.streams.get(self.name);
+            if let Some(stream) = stream.filter(|it| it.is_serving()) {
+                return Ok(Arc::clone(stream));
+            }
+            let mut level = Ok(());
+            if stream.is_none() && catalog.is_current() {
+                let mut pods = shards.feature_levels(&snapshot).await;
+                pods.retain(|pod, _| catalog.may_place_new_stream_on(pod));
+                level = feature_level::require_of_pool(self.level, &pods);
+                if level.is_ok() {
+                    self.create(catalog, entropy).await;
+                }
+            }
+            if Instant::now() >= deadline {
+                return Err(match level {
+                    Ok(()) => unavailable("their stream is still being created"),
+                    Err(reason) => {
+                        unavailable(&format!("their stream cannot be created yet: {reason}"))
+                    }
+                });
+            }
+            let next_attempt = deadline.min(Instant::now() + CREATE_INTERVAL);
+            // A change of the catalog may be the creation.
+            if let Ok(Err(_)) = timeout_at(next_attempt, versions.changed()).await {
+                return Err(unavailable("the server is stopping"));
+            }
+        }
+    }
+
+    async fn create(self, catalog: &dyn Catalog, entropy: &dyn Entropy) {
+        let shard_uid = |_| ShardUid::from_bits(entropy.random_u128());
+        let change = CreateStream {
+            name: self.name.parse().expect("a valid name"),
+            uid: StreamUid::from_bits(entropy.random_u128()),
+            mode: StreamMode::Provisioned,
+            shard_uids: (0..self.shard_count).map(shard_uid).collect(),
+            tags: BTreeMap::new(),
+            max_record_size_kib: None,
+            warm_throughput_mibps: None,
+            record_distribution: None,
+        };
+        match catalog.commit(change.into()).await {
+            Ok(_) => info!(stream = self.name, "internal stream created"),
+            // Another request or gateway has created it.
+            Err(_) if catalog.snapshot().streams.contains_key(self.name) => {}
+            Err(error) => warn!(stream = self.name, %error, "internal stream not created"),
+        }
+    }
+}

@@ -1,0 +1,85 @@
+/** The queues of a stream: what waits in them, and their dead letters. */
+
+import { session } from '../api/client';
+import type { Backlog, Problem, Queue } from '../api/types';
+import { LevelMark } from '../components/level';
+import { useScrollTarget } from '../components/scroll-target';
+import { count, duration, shorten } from '../format';
+import { StreamFrame } from '../stream/stream-frame';
+import { DeadLetters } from './dead-letters';
+
+export function QueuesPage({ stream }: { stream: string }) {
+  return (
+    <StreamFrame name={stream} screen="queues">
+      {({ Queues: queues, Problems: problems }, refresh) =>
+        queues.length === 0 ? (
+          <p class="empty">This stream has no queue that you may see.</p>
+        ) : (
+          <div class="column">
+            {queues.map((queue) => (
+              <QueueCard
+                key={queue.QueueARN}
+                queue={queue}
+                problems={problems.filter((it) => it.Screen === 'stream' && it.Name === queue.QueueName)}
+                onChange={refresh}
+              />
+            ))}
+          </div>
+        )
+      }
+    </StreamFrame>
+  );
+}
+
+const FIGURES: [string, (backlog: Backlog) => string][] = [
+  ['Visible', (it) => count(it.Visible)],
+  ['In flight', (it) => count(it.InFlight)],
+  ['Dead letters', (it) => count(it.DeadLetters)],
+  ['Oldest record', (it) => (it.Visible + it.InFlight === 0 ? 'none' : duration(it.OldestSeconds))],
+];
+
+/** Why the user cannot look at the dead letters. */
+function obstacleOf({ Allowed: allowed }: Queue): string | null {
+  if (session.value?.IsReadOnly) return 'Looking at dead letters counts as a receive, so a read-only console does not show them.';
+  const mayLook = allowed.includes('ReceiveDeadLetterQueueRecords') && allowed.includes('UpdateDeadLetterQueueRecordsVisibility');
+  return mayLook ? null : 'You may not look at the dead letters of this queue.';
+}
+
+function QueueCard({ queue, problems, onChange }: { queue: Queue; problems: Problem[]; onChange: () => void }) {
+  const target = useScrollTarget(queue.QueueName);
+  const { Backlog: backlog } = queue;
+  const hasDeadLetters = backlog !== null && backlog.DeadLetters > 0;
+  const obstacle = obstacleOf(queue);
+  return (
+    <section class="card queue" {...target} aria-label={queue.QueueName}>
+      <header>
+        <h2>
+          {(backlog || queue.Level !== 'Ok') && <LevelMark level={queue.Level} />} {queue.QueueName}
+        </h2>
+        {queue.Status === 'CREATING' && <small>creating</small>}
+      </header>
+      <div class="body">
+        <dl class="facts">
+          {FIGURES.map(([title, figure]) => (
+            <>
+              <dt>{title}</dt>
+              <dd>{backlog ? figure(backlog) : 'unknown'}</dd>
+            </>
+          ))}
+          <dt>ARN</dt>
+          <dd class="mono">{queue.QueueARN}</dd>
+        </dl>
+        {problems.map((problem) => (
+          <p key={problem.Text}>
+            <span class={`text-${problem.Level}`}>{shorten(problem.Text)}</span> <span class="muted">{problem.Advice}</span>
+          </p>
+        ))}
+        {obstacle ? (
+          hasDeadLetters && <p class="muted">{obstacle}</p>
+        ) : (
+          <DeadLetters queue={queue} hasAny={hasDeadLetters} onChange={onChange} />
+        )}
+      </div>
+    </section>
+  );
+}

@@ -1,0 +1,235 @@
+//! The commands on the records of an open queue.
+
+use anabranch_queues::protocol::{
+    Action, Entry, Handle, Offer, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
+};
+use anabranch_queues::{IN_FLIGHT_MAX, STATE_BYTES_MAX};
+use anabranch_shard_api::StateError;
+
+use crate::edit::Edit;
+use crate::page::{PageId, Slot};
+
+/// AWS's limit for the time from a receive to the end of its visibility timeout.
+const FLIGHT_MAX_MS: u64 = 12 * 60 * 60 * 1000;
+const TAKE_RECORDS_MAX: u64 = 1000;
+/// Bound the time and the memory of one command. The caller repeats it.
+const TAKE_PAGES_MAX: usize = 32;
+const TRIM_PAGES_MAX: usize = 256;
+
+type Executed = Result<Response, StateError>;
+
+pub(crate) fn take(edit: &mut Edit<'_>, take: &Take) -> Executed {
+    let index = &edit.state.index;
+    let room = IN_FLIGHT_MAX.saturating_sub(index.counts(take.is_dead).in_flight);
+    let limit = room.min(take.limit.into()).min(TAKE_RECORDS_MAX);
+    let takes_new = !take.is_dead && index.bytes() < STATE_BYTES_MAX;
+    let offers = take.offers.iter();
+    let offered = offers.fold(0_u64, |sum, it| sum.saturating_add(accept(edit, it)));
+    let new = if takes_new { offered } else { 0 };
+    // Neither kind starves the other. The token is random, which shares a limit of 1 too.
+    let share = u64::midpoint(limit, take.token & 1);
+    let mut taken = take_returned(edit, take, share.max(limit.saturating_sub(new)))?;
+    for offer in take.offers.iter().filter(|_| takes_new) {
+        let cursor = edit.cursor(offer.shard);
+        let first = cursor.next;
+        let count = (cursor.end.saturating_sub(first)).min(limit - taken.len() as u64);
+        cursor.next += count;
+        for ordinal in first..first + count {
+            let mut slot = Slot {
+                first_receive: edit.clock,
+                ..Slot::default()
+            };
+            let at = (offer.shard, edit.epoch(offer.shard), ordinal);
+            taken.push(deliver(&mut slot, at, take, edit.now()));
+            *edit.page(PageId::of(offer.shard, ordinal))?.slot(ordinal) = Some(slot);
+        }
+    }
+    Ok(Response {
+        taken,
+        ..Response::default()
+    })
+}
+
+/// Extends the cursor of a shard to the end of the offer, if it may. Returns the number of new records.
+fn accept(edit: &mut Edit<'_>, offer: &Offer) -> u64 {
+    let cursor = edit.cursor(offer.shard);
+    if cursor.expired_at.is_none() && offer.end > cursor.end && offer.continues(cursor) {
+        (cursor.end, cursor.arrival) = (offer.end, cursor.arrival.max(offer.arrival));
+    }
+    if offer.is_closed && offer.end == cursor.end && offer.continues(cursor) {
+        cursor.is_closed = true;
+    }
+    cursor.end.saturating_sub(cursor.next)
+}
+
+/// Takes records that have been delivered before. Those with too many receives become dead letters instead.
+fn take_returned(edit: &mut Edit<'_>, take: &Take, limit: u64) -> Result<Vec<Taken>, StateError> {
+    let (mut taken, now, state) = (Vec::new(), edit.now(), edit.state);
+    for id in state.index.visible_pages(take.is_dead).take(TAKE_PAGES_MAX) {
+        if taken.len() as u64 >= limit {
+            break;
+        }
+        let epoch = edit.epoch(id.shard);
+        for (ordinal, slot) in edit.page(id)?.slots(id) {
+            let is_visible = |it: &&mut Slot| it.is_dead == take.is_dead && it.due <= now;
+            let Some(slot) = slot.as_mut().filter(is_visible) else {
+                continue;
+            };
+            let max = take.max_receive_count.filter(|_| !take.is_dead);
+            if max.is_some_and(|it| slot.receive_count >= it) {
+                slot.is_dead = true;
+                slot.land();
+            } else if (taken.len() as u64) < limit {
+                taken.push(deliver(slot, (id.shard, epoch, ordinal), take, now));
+            }
+        }
+    }
+    Ok(taken)
+}
+
+fn deliver(slot: &mut Slot, at: (u32, u32, u64), take: &Take, now: u64) -> Taken {
+    let (shard, epoch, ordinal) = at;
+    slot.receive_count = slot.receive_count.saturating_add(1);
+    (slot.received, slot.token) = (now, take.token);
+    slot.due = now.saturating_add(take.visibility.min(FLIGHT_MAX_MS));
+    Taken {
+        handle: Handle {
+            shard,
+            ordinal,
+            token: take.token,
+            first_receive: slot.first_receive,
+            is_dead: slot.is_dead,
+        },
+        receive_count: slot.receive_count,
+        epoch,
+    }
+}
+
+pub(crate) fn settle(edit: &mut Edit<'_>, settle: &Settle) -> Executed {
+    let (mut outcomes, now) = (Vec::<i32>::new(), edit.now());
+    for (position, entry) in settle.entries.iter().enumerate() {
+        let Handle { shard, ordinal, .. } = entry.handle;
+        let same = settle.entries[..position].iter().position(|it| it == entry);
+        let outcome = if let Some(same) = same {
+            outcomes[same]
+        } else {
+            let action = Action::try_from(entry.action).map_err(|it| {
+                StateError::Failed(format!("the request is from a newer release: {it}"))
+            })?;
+            let place = edit.page(PageId::of(shard, ordinal))?.slot(ordinal);
+            apply(place, action, entry, now).into()
+        };
+        outcomes.push(outcome);
+    }
+    Ok(Response {
+        outcomes,
+        ..Response::default()
+    })
+}
+
+fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> Outcome {
+    let handle = entry.handle;
+    let slot = place.as_mut();
+    let Some(slot) = slot.filter(|it| it.first_receive == handle.first_receive) else {
+        return match action {
+            Action::Acknowledge => Outcome::Done,
+            Action::Restore => Outcome::NotDeadLetter,
+            Action::Release | Action::SetVisibility => Outcome::NotInFlight,
+        };
+    };
+    let due = now.saturating_add(entry.visible_in);
+    match action {
+        Action::Acknowledge if handle.is_dead && !slot.is_dead => return Outcome::NotDeadLetter,
+        // The work is done, even if the record has been delivered again since.
+        Action::Acknowledge => *place = None,
+        Action::Restore if slot.is_dead => {
+            (slot.is_dead, slot.receive_count) = (false, 0);
+            slot.land();
+        }
+        // A retry, or another caller has restored it.
+        Action::Restore => {}
+        _ if slot.token != handle.token => return Outcome::NotInFlight,
+        Action::Release => release(slot, now, due),
+        Action::SetVisibility if slot.due <= now => return Outcome::NotInFlight,
+        Action::SetVisibility if due >= slot.received.saturating_add(FLIGHT_MAX_MS) => {
+            return Outcome::VisibilityTooLong;
+        }
+        Action::SetVisibility => slot.due = due,
+    }
+    Outcome::Done
+}
+
+fn release(slot: &mut Slot, now: u64, due: u64) {
+    slot.receive_count = slot.receive_count.saturating_sub(1);
+    (slot.token, slot.received, slot.due) = (0, now, due);
+}
+
+pub(crate) fn abandon(edit: &mut Edit<'_>, token: u64) -> Executed {
+    let (now, state) = (edit.now(), edit.state);
+    for id in state.index.pages_of_receive(token) {
+        let slots = edit.page(id)?.slots(id).filter_map(|it| it.1.as_mut());
+        for slot in slots.filter(|it| it.token == token) {
+            release(slot, now, now);
+        }
+    }
+    Ok(Response::default())
+}
+
+pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
+    let (before, clock) = (trim.first.unwrap_or(u64::MAX), edit.clock);
+    let pages = edit.pages_from(trim.shard, 0);
+    let mut pages = pages.take_while(|it| it.first_ordinal() < before);
+    let mut expired = 0;
+    for id in pages.by_ref().take(TRIM_PAGES_MAX) {
+        let slots = edit.page(id)?.slots(id).filter(|it| it.0 < before);
+        expired += slots.filter_map(|it| it.1.take()).count() as u64;
+    }
+    let cursor = edit.cursor(trim.shard);
+    let first = trim.first.unwrap_or(cursor.end);
+    expired += first.saturating_sub(cursor.next);
+    (cursor.next, cursor.end) = (cursor.next.max(first), cursor.end.max(first));
+    cursor.is_closed |= trim.closed_end == Some(cursor.end) || trim.first.is_none();
+    if trim.first.is_none() {
+        cursor.expired_at.get_or_insert(clock);
+    }
+    edit.header.expired = edit.header.expired.saturating_add(expired);
+    Ok(Response {
+        has_more: pages.next().is_some(),
+        ..Response::default()
+    })
+}
+
+pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
+    let cursor = edit.cursor(rewind.shard);
+    if cursor.epoch == rewind.epoch && rewind.end < cursor.end {
+        (cursor.next, cursor.end) = (cursor.next.min(rewind.end), rewind.end);
+        (cursor.epoch, cursor.is_closed) = (cursor.epoch.wrapping_add(1), false);
+        for id in edit.pages_from(rewind.shard, rewind.end) {
+            for (_, slot) in edit.page(id)?.slots(id).filter(|it| it.0 >= rewind.end) {
+                *slot = None;
+            }
+        }
+    }
+    Ok(Response::default())
+}
+
+pub(crate) fn list_cursors(edit: &Edit<'_>) -> Executed {
+    let first = |page: Option<PageId>, may_be_dead: bool| {
+        let Some(id) = page else { return Ok(None) };
+        let mut runs = edit.stored_page(id)?.runs.into_iter();
+        let run = runs.find(|it| may_be_dead || !it.slot.is_dead);
+        Ok::<_, StateError>(run.map(|it| id.first_ordinal() + it.offset))
+    };
+    let cursors = edit.state.cursors.iter().map(|(&shard, &cursor)| {
+        Ok(ShardCursor {
+            shard,
+            cursor,
+            first_kept: first(edit.pages_from(shard, 0).next(), true)?,
+            first_normal: first(edit.state.index.first_normal_page(shard), false)?,
+        })
+    });
+    Ok(Response {
+        cursors: cursors.collect::<Result<_, StateError>>()?,
+        ..Response::default()
+    })
+}

@@ -1,0 +1,435 @@
+//! Compares the state machine with a plain map, and tests the rules that random operations do not reach.
+
+use std::collections::BTreeMap;
+
+use anabranch_domain::Timestamp;
+use anabranch_queues::IN_FLIGHT_MAX;
+use anabranch_queues::protocol::{
+    Action, Command, Cursor, Entry, Handle, Identity, OPERATION, Offer, Open, Outcome, Request,
+    Response, Retain, Rewind, Settle, ShardCursor, Standing, Take, Taken, Trim,
+};
+use anabranch_shard_api::StateRequest;
+use anabranch_state::{Change, Restore, StateMachine, Values};
+use prost::Message;
+
+use crate::RestoreQueues;
+
+const HOUR: u64 = 3_600_000;
+
+struct Replica {
+    machine: Box<dyn StateMachine>,
+    values: Values,
+    clock: u64,
+    identity: Identity,
+    tokens: u64,
+}
+
+impl Replica {
+    fn opened() -> Self {
+        let values = Values::new();
+        let mut replica = Self {
+            machine: RestoreQueues.restore(&values).expect("empty"),
+            values,
+            clock: 10_000 * HOUR,
+            identity: Identity {
+                id: 1.into(),
+                ..Identity::default()
+            },
+            tokens: 0,
+        };
+        assert_eq!(replica.open(1), Standing::Open);
+        replica
+    }
+
+    fn open(&mut self, created: u64) -> Standing {
+        let open = Open {
+            created,
+            ..Open::default()
+        };
+        self.send(Command::Open(open)).standing()
+    }
+
+    /// Executes a command without storing its changes.
+    fn execute(&mut self, command: Command) -> (Response, Vec<Change>) {
+        let (queue, command) = (self.identity, Some(command));
+        let request = StateRequest {
+            operation: OPERATION.to_owned(),
+            body: Request { queue, command }.encode_to_vec().into(),
+        };
+        let now = Timestamp::from_millis(self.clock);
+        let executed = self.machine.execute(&request, &self.values, now);
+        let executed = executed.expect("executed");
+        let response = Response::decode(executed.response.body).expect("a response");
+        (response, executed.changes)
+    }
+
+    fn store(&mut self, changes: Vec<Change>) {
+        for Change { key, value } in changes {
+            match value {
+                Some(value) => self.values.insert(key, value),
+                None => self.values.remove(&key),
+            };
+        }
+    }
+
+    fn send(&mut self, command: Command) -> Response {
+        let (response, changes) = self.execute(command);
+        self.store(changes);
+        response
+    }
+
+    fn restart(&mut self) {
+        self.machine = RestoreQueues.restore(&self.values).expect("restored");
+    }
+
+    fn expire(&mut self) {
+        let now = Timestamp::from_millis(self.clock);
+        let changes = self.machine.expire(&self.values, now);
+        self.store(changes);
+    }
+
+    /// Takes from shards that have `ends` records.
+    fn take_of(&mut self, ends: &[u64], limit: u32, visibility: u64) -> Take {
+        self.tokens += 1;
+        let offers = (0..).zip(ends).map(|(shard, &end)| Offer {
+            shard,
+            end,
+            ..Offer::default()
+        });
+        Take {
+            limit,
+            visibility,
+            token: self.tokens,
+            offers: offers.collect(),
+            ..Take::default()
+        }
+    }
+
+    fn take(&mut self, end: u64, limit: u32, visibility: u64) -> Vec<Taken> {
+        let take = self.take_of(&[end], limit, visibility);
+        self.send(Command::Take(take)).taken
+    }
+
+    fn settle(&mut self, handle: Handle, action: Action, visible_in: u64) -> Outcome {
+        let entries = vec![Entry {
+            handle,
+            action: action.into(),
+            visible_in,
+        }];
+        let response = self.send(Command::Settle(Settle { entries }));
+        response.outcomes().next().expect("an outcome")
+    }
+
+    fn describe(&mut self) -> Response {
+        self.send(Command::Describe(true))
+    }
+}
+
+fn ordinals(taken: &[Taken]) -> Vec<u64> {
+    taken.iter().map(|it| it.handle.ordinal).collect()
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Record {
+    count: u32,
+    due: u64,
+    token: u64,
+    is_dead: bool,
+    is_new: bool,
+}
+
+/// All records that are neither acknowledged nor expired.
+#[derive(Default)]
+struct Model {
+    records: BTreeMap<(u32, u64), Record>,
+    ends: [u64; 3],
+    handles: Vec<Handle>,
+    expired: u64,
+    /// Unlike the clock, it never goes back.
+    now: u64,
+}
+
+const RECEIVES_MAX: u32 = 3;
+
+impl Model {
+    fn take(&mut self, replica: &mut Replica, is_dead: bool, limit: u32, visibility: u64) {
+        let mut take = replica.take_of(&self.ends, limit, visibility);
+        (take.is_dead, take.max_receive_count) = (is_dead, Some(RECEIVES_MAX));
+        let (token, now) = (take.token, self.now);
+        let response = replica.send(Command::Take(take));
+        let is_visible = |it: &Record| it.due <= now;
+        let is_spent = |it: &Record| it.is_dead || it.count >= RECEIVES_MAX;
+        let records = self.records.values();
+        let available = records.filter(|it| is_visible(it) && !is_spent(it)).count();
+        assert!(response.taken.len() <= limit as usize);
+        assert!(is_dead || available == 0 || !response.taken.is_empty());
+        for taken in response.taken {
+            let key = (taken.handle.shard, taken.handle.ordinal);
+            let record = self.records.get_mut(&key).expect("not acknowledged");
+            assert!(is_visible(record) && record.token != token, "{record:?}");
+            assert_eq!(is_spent(record), is_dead);
+            *record = Record {
+                count: record.count + 1,
+                due: now + visibility,
+                token,
+                is_dead,
+                is_new: false,
+            };
+            assert_eq!(taken.receive_count, record.count);
+            self.handles.push(taken.handle);
+        }
+    }
+
+    fn settle(&mut self, replica: &mut Replica, handle: Handle, action: Action, time: u64) {
+        let outcome = replica.settle(handle, action, time);
+        let key = (handle.shard, handle.ordinal);
+        let Some(record) = self.records.get_mut(&key) else {
+            assert_eq!(outcome == Outcome::Done, action == Action::Acknowledge);
+            return;
+        };
+        let is_last = record.token == handle.token;
+        match (action, outcome == Outcome::Done) {
+            (Action::Acknowledge, true) => drop(self.records.remove(&key)),
+            (Action::Acknowledge, false) => assert!(handle.is_dead && !record.is_dead),
+            (Action::SetVisibility, is_done) => {
+                assert_eq!(is_done, is_last && record.due > self.now);
+                record.due = if is_done { self.now + time } else { record.due };
+            }
+            (Action::Release, true) => {
+                assert!(is_last);
+                (record.count, record.due, record.token) = (record.count - 1, self.now + time, 0);
+            }
+            // It may have become a dead letter.
+            (Action::Release, false) => assert!(!is_last || record.count >= RECEIVES_MAX),
+            (Action::Restore, is_done) => {
+                assert!(is_done);
+                *record = Record::default();
+            }
+        }
+    }
+
+    fn step(&mut self, replica: &mut Replica, random: &mut fastrand::Rng) {
+        let shard = random.u32(..3);
+        let end = self.ends[shard as usize];
+        match random.u32(..20) {
+            0..2 => {
+                self.ends[shard as usize] += random.u64(..40);
+                let new = Record {
+                    is_new: true,
+                    ..Record::default()
+                };
+                let ordinals = end..self.ends[shard as usize];
+                self.records.extend(ordinals.map(|it| ((shard, it), new)));
+            }
+            kind @ 2..9 => self.take(
+                replica,
+                kind == 2,
+                random.u32(1..=10),
+                random.u64(..3) * 500,
+            ),
+            9..16 if !self.handles.is_empty() => {
+                let recent = self.handles.len().saturating_sub(60)..self.handles.len();
+                let handle = self.handles[random.usize(recent)];
+                let record = self.records.get(&(handle.shard, handle.ordinal));
+                let action = match random.u32(..6) {
+                    0 => Action::SetVisibility,
+                    1 => Action::Release,
+                    2 if record.is_some_and(|it| it.is_dead) => Action::Restore,
+                    _ => Action::Acknowledge,
+                };
+                self.settle(replica, handle, action, random.u64(..2) * 700);
+            }
+            16 if random.u32(..8) == 0 => {
+                let (first, before) = (random.u64(..=end), self.records.len());
+                self.records.retain(|it, _| it.0 != shard || it.1 >= first);
+                self.expired += (before - self.records.len()) as u64;
+                let (first, closed_end) = (Some(first), None);
+                replica.send(Command::Trim(Trim {
+                    shard,
+                    first,
+                    closed_end,
+                }));
+            }
+            17 if random.u32(..8) == 0 => replica.clock -= random.u64(2000..HOUR),
+            18 => {
+                // The leader stops before the changes are committed.
+                let take = replica.take_of(&self.ends, 10, HOUR);
+                replica.execute(Command::Take(take));
+                replica.restart();
+            }
+            _ => {
+                let time = random.u64(..400);
+                (replica.clock, self.now) = (replica.clock + time, self.now + time);
+            }
+        }
+    }
+
+    fn check(&self, replica: &mut Replica) {
+        let state = replica.describe();
+        let kept = || self.records.iter().filter(|it| !it.1.is_new);
+        let in_flight = |is_dead| {
+            let flying = kept().filter(|it| it.1.due > self.now && it.1.is_dead == is_dead);
+            flying.count() as u64
+        };
+        assert_eq!(state.normal.in_flight, in_flight(false));
+        assert_eq!(state.dead.in_flight, in_flight(true));
+        let visible = kept().filter(|it| it.1.due <= self.now).count() as u64;
+        assert_eq!(state.normal.visible + state.dead.visible, visible);
+        assert_eq!(state.expired, self.expired);
+        for at in state.cursors {
+            let first = kept().find(|it| it.0.0 == at.shard).map(|it| it.0.1);
+            assert_eq!(at.first_kept, first);
+        }
+    }
+}
+
+#[test]
+fn random_operations_agree_with_a_plain_map() {
+    for seed in 0..40 {
+        let (mut replica, mut model) = (Replica::opened(), Model::default());
+        let mut random = fastrand::Rng::with_seed(seed);
+        for _ in 0..1500 {
+            model.step(&mut replica, &mut random);
+            model.check(&mut replica);
+            if seed % 4 == 0 {
+                replica.restart();
+            }
+        }
+        for _ in 0..5000 {
+            (replica.clock, model.now) = (replica.clock + 1000, model.now + 1000);
+            model.handles.clear();
+            model.take(&mut replica, false, 10, 1);
+            model.take(&mut replica, true, 10, 1);
+            for handle in model.handles.clone() {
+                model.settle(&mut replica, handle, Action::Acknowledge, 0);
+            }
+            if model.records.is_empty() {
+                break;
+            }
+        }
+        assert!(model.records.is_empty(), "seed {seed}: {:?}", model.records);
+        assert_eq!(replica.describe().state_bytes, 0);
+        assert_eq!(replica.values.len(), 4, "the header and the cursors");
+    }
+}
+
+#[test]
+fn records_in_flight_are_limited_and_small() {
+    let mut replica = Replica::opened();
+    while !replica.take(1_000_000, 10, HOUR).is_empty() {
+        replica.clock += 1;
+    }
+    let state = replica.describe();
+    assert_eq!(state.normal.in_flight, IN_FLIGHT_MAX);
+    assert!(state.state_bytes < 10 * IN_FLIGHT_MAX, "{state:?}");
+    replica.clock += HOUR;
+    let taken = replica.take(1_000_000, 10, HOUR);
+    let returned = taken.iter().filter(|it| it.receive_count == 2).count();
+    assert_eq!((taken.len(), returned), (10, 5));
+}
+
+#[test]
+fn a_lost_response_is_abandoned_at_the_next_leader() {
+    let mut replica = Replica::opened();
+    let token = replica.take(3, 2, HOUR)[0].handle.token;
+    assert_eq!(ordinals(&replica.take(3, 2, HOUR)), [2]);
+    replica.restart();
+    replica.send(Command::Abandon(token));
+    let again = replica.take(3, 10, HOUR);
+    assert_eq!((ordinals(&again), again[0].receive_count), (vec![0, 1], 1));
+}
+
+#[test]
+fn ordinals_that_a_shard_uses_again_are_delivered_again() {
+    let mut replica = Replica::opened();
+    let lost = replica.take(4, 10, HOUR)[3].handle;
+    replica.clock += 5000;
+    let offer = |replica: &mut Replica, checked_end| {
+        let mut take = replica.take_of(&[6], 10, HOUR);
+        (take.offers[0].arrival, take.offers[0].checked_end) = (5000, checked_end);
+        ordinals(&replica.send(Command::Take(take)).taken)
+    };
+    assert!(offer(&mut replica, 0).is_empty(), "unchecked");
+    let (shard, epoch) = (0, 0);
+    for end in [2, 1] {
+        replica.send(Command::Rewind(Rewind { shard, epoch, end }));
+    }
+    assert_eq!(offer(&mut replica, 2), [2, 3, 4, 5]);
+    assert_eq!(replica.settle(lost, Action::Acknowledge, 0), Outcome::Done);
+    assert_eq!(replica.describe().normal.in_flight, 6);
+}
+
+#[test]
+fn a_new_incarnation_starts_afresh_and_a_restored_one_continues() {
+    let mut replica = Replica::opened();
+    replica.take(3, 10, HOUR);
+    let first = replica.identity;
+    (replica.identity.uid, replica.identity.scope) = (2.into(), 2.into());
+    assert_eq!(replica.describe().standing(), Standing::NotOpen);
+    assert_eq!(replica.open(2), Standing::Open);
+    assert_eq!(replica.describe().normal.in_flight, 3);
+    replica.identity.uid = 3.into();
+    assert_eq!(replica.open(1), Standing::NotOpen, "an older one");
+    assert_eq!(replica.open(3), Standing::Open);
+    replica.restart();
+    assert_eq!(replica.describe().normal.in_flight, 0);
+    let last = std::mem::replace(&mut replica.identity, first);
+    assert_eq!(replica.open(4), Standing::Replaced);
+    replica.send(Command::Remove(()));
+    replica.identity = last;
+    assert_eq!(ordinals(&replica.take(3, 10, HOUR)), [0, 1, 2]);
+    replica.send(Command::Remove(()));
+    assert!(replica.values.is_empty());
+}
+
+#[test]
+fn expired_shards_and_orphans_are_forgotten_after_a_day() {
+    let mut replica = Replica::opened();
+    while !replica.take(50_000, 1000, HOUR).is_empty() {}
+    while replica.send(Command::Trim(Trim::default())).has_more {}
+    assert!(replica.take(50_001, 1, HOUR).is_empty());
+    let state = replica.describe();
+    assert_eq!((state.expired, state.state_bytes), (50_000, 0));
+    let ids = vec![replica.identity.id];
+    for (ids, hours, keys) in [
+        (vec![], 23, 2),
+        (ids, 2, 1),
+        (vec![], 23, 1),
+        (vec![], 2, 0),
+    ] {
+        replica.send(Command::Retain(Retain { ids }));
+        replica.clock += hours * HOUR;
+        replica.expire();
+        assert_eq!(replica.values.len(), keys);
+    }
+}
+
+/// A later release must read these bytes.
+#[test]
+fn the_stored_bytes_do_not_change() {
+    let mut replica = Replica::opened();
+    replica.identity.uid = 2.into();
+    let cursor = Cursor {
+        next: 130,
+        end: 131,
+        arrival: 7,
+        ..Cursor::default()
+    };
+    replica.send(Command::Open(Open {
+        began: 5,
+        created: 6,
+        cursors: vec![ShardCursor {
+            cursor,
+            ..ShardCursor::default()
+        }],
+    }));
+    replica.take(133, 2, 1000);
+    let hex = |it: &[u8]| {
+        it.iter()
+            .fold(String::new(), |all, it| format!("{all}{it:02x}"))
+    };
+    let values = replica.values.iter();
+    let lines = values.map(|(key, value)| [hex(key), hex(value)].join(" "));
+    let expected: Vec<_> = include_str!("stored.golden").lines().collect();
+    assert_eq!(lines.collect::<Vec<_>>(), expected);
+}

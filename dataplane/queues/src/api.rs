@@ -1,0 +1,126 @@
+//! The arguments and results of [`Queues`](crate::Queues).
+
+use std::time::Duration;
+
+use anabranch_domain::Timestamp;
+use anabranch_shard_api::{ReadError, StateError};
+use bytes::Bytes;
+
+use crate::receipt::Receipt;
+
+/// AWS's limit. Dead letters have the same limit for themselves.
+pub const IN_FLIGHT_MAX: u64 = 120_000;
+/// A queue with more state delivers only records that it has delivered before.
+pub const STATE_BYTES_MAX: u64 = 128 << 20;
+
+/// Whether an operation is on ordinary records or on dead letters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Path {
+    Normal,
+    DeadLetter,
+}
+
+impl Path {
+    pub(crate) const ALL: [Self; 2] = [Self::Normal, Self::DeadLetter];
+
+    pub(crate) fn is_dead(self) -> bool {
+        self == Self::DeadLetter
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Receive {
+    pub path: Path,
+    pub limit: u32,
+    pub wait: Duration,
+    pub visibility: Duration,
+    /// Bytes of data. A first record that is larger is returned alone.
+    pub bytes_max: usize,
+}
+
+#[derive(Clone, Debug)]
+pub struct Delivery {
+    pub receipt: Receipt,
+    /// The same in each delivery, and in each queue of the stream.
+    pub record_id: String,
+    pub data: Bytes,
+    pub partition_key: Option<String>,
+    pub arrival: Timestamp,
+    pub first_receive: Timestamp,
+    pub receive_count: u32,
+}
+
+/// What a caller does with a record that it has received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Settlement {
+    Acknowledge,
+    /// Makes a dead letter an ordinary record again.
+    Restore,
+    /// The record becomes visible after this time.
+    Visibility(Duration),
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum QueueError {
+    #[error("the queue was deleted")]
+    NotFound,
+    /// The queue is still being created.
+    #[error("{0}")]
+    NotOpen(String),
+    #[error("too many receives are waiting")]
+    TooManyCallers,
+    /// A retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<StateError> for QueueError {
+    fn from(error: StateError) -> Self {
+        match error {
+            StateError::Failed(text) => Self::Failed(text),
+            error => Self::Unavailable(format!("the state of the queue is unavailable: {error}")),
+        }
+    }
+}
+
+impl From<ReadError> for QueueError {
+    fn from(error: ReadError) -> Self {
+        if error.is_damage() {
+            Self::Failed(error.to_string())
+        } else {
+            Self::Unavailable(format!("a shard of the stream is unavailable: {error}"))
+        }
+    }
+}
+
+/// The records of a queue that are not acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// Where the queue began.
+    pub began: Timestamp,
+    pub visible: u64,
+    pub in_flight: u64,
+    pub dead_visible: u64,
+    pub dead_in_flight: u64,
+    /// The age of the oldest record that is not a dead letter. Zero if there is none.
+    pub oldest_age: Duration,
+    /// Records that have expired before their acknowledgement, since the queue began.
+    pub expired: u64,
+    pub state_bytes: u64,
+    pub limit: Option<Limit>,
+}
+
+/// A limit that a queue has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Limit {
+    #[error(
+        "120,000 records are in flight, so receives return nothing: acknowledge records, or shorten the visibility timeout"
+    )]
+    InFlight,
+    #[error(
+        "the state has reached 128 MiB, so no new record is delivered: acknowledge the dead letters and the records that have returned"
+    )]
+    StateSize,
+}

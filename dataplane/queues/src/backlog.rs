@@ -1,0 +1,154 @@
+//! Compares the state of a queue with its shards: counts the backlog, and forgets expired records.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anabranch_domain::Timestamp;
+use anabranch_domain::catalog::{Queue, Shard, ShardStatus, Stream};
+use anabranch_domain::{ShardId, ShardPhase};
+use anabranch_shard_api::{ReadFrom, Unread};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::time::Instant;
+
+use crate::api::{Backlog, IN_FLIGHT_MAX, Limit, QueueError, STATE_BYTES_MAX};
+use crate::protocol::{Command, Response, ShardCursor, Trim};
+use crate::queues::{CONCURRENT_SHARDS, Queues, ask, lock};
+
+/// A measurement that has asked more shards is kept for `CACHE_AGE_MAX`.
+const UNCACHED_SHARDS_MAX: usize = 16;
+const CACHE_AGE_MAX: Duration = Duration::from_secs(2);
+
+/// Whether the catalog lacks a shard because it has expired, and not because it is new.
+pub(crate) fn has_expired(stream: &Stream, index: u32) -> bool {
+    let is_listed = ShardId::new(index).is_ok_and(|it| stream.shards.contains_key(&it));
+    let mut shards = stream.shards.values().rev();
+    let newest = shards.find(|it| it.status != ShardStatus::Creating);
+    !is_listed && stream.is_serving() && newest.is_some_and(|it| it.id.index() > index)
+}
+
+/// The shards that may have records that are not acknowledged, with their cursors.
+fn unfinished<'a>(stream: &'a Stream, state: &Response) -> Vec<(&'a Shard, ShardCursor)> {
+    let cursors: BTreeMap<_, _> = state.cursors.iter().map(|it| (it.shard, *it)).collect();
+    let shards = stream.shards.values();
+    shards
+        .filter(|it| it.status != ShardStatus::Creating)
+        .map(|it| {
+            (
+                &**it,
+                cursors.get(&it.id.index()).copied().unwrap_or_default(),
+            )
+        })
+        .filter(|(_, it)| !it.cursor.is_drained() || it.first_kept.is_some())
+        .collect()
+}
+
+impl Queues {
+    /// Measures the backlog. `None` while the queue is not open.
+    pub async fn backlog(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+    ) -> Result<Option<Backlog>, QueueError> {
+        {
+            let mut cache = lock(&self.backlogs);
+            cache.retain(|_, (at, _)| at.elapsed() < CACHE_AGE_MAX);
+            if let Some((_, backlog)) = cache.get(&queue.uid) {
+                return Ok(Some(*backlog));
+            }
+        }
+        let state = match self.command(stream, queue, Command::Describe(true)).await {
+            Err(QueueError::NotOpen(_)) => return Ok(None),
+            state => state?,
+        };
+        let shards = unfinished(stream, &state).into_iter();
+        let counts: Vec<_> = shards.map(|(it, at)| self.unread(stream, it, at)).collect();
+        let counts = stream::iter(counts).buffer_unordered(CONCURRENT_SHARDS);
+        let counts: Vec<Unread> = counts.try_collect().await?;
+        let oldest = counts.iter().filter_map(|it| it.oldest_arrival).min();
+        let limit = if state.state_bytes >= STATE_BYTES_MAX {
+            Some(Limit::StateSize)
+        } else {
+            (state.normal.in_flight >= IN_FLIGHT_MAX).then_some(Limit::InFlight)
+        };
+        let backlog = Backlog {
+            began: Timestamp::from_millis(state.began),
+            visible: state.normal.visible + counts.iter().map(|it| it.records).sum::<u64>(),
+            in_flight: state.normal.in_flight,
+            dead_visible: state.dead.visible,
+            dead_in_flight: state.dead.in_flight,
+            oldest_age: oldest.map_or(Duration::ZERO, |it| self.clock.now().saturating_since(it)),
+            expired: state.expired,
+            state_bytes: state.state_bytes,
+            limit,
+        };
+        if counts.len() > UNCACHED_SHARDS_MAX {
+            lock(&self.backlogs).insert(queue.uid, (Instant::now(), backlog));
+        }
+        Ok(Some(backlog))
+    }
+
+    /// The records after the cursor, and the arrival of the oldest record that is neither acknowledged nor a dead letter.
+    async fn unread(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        at: ShardCursor,
+    ) -> Result<Unread, QueueError> {
+        let mut unread = Unread::default();
+        if !at.cursor.is_drained() {
+            unread = ask(self.shards.unread(stream, shard, at.cursor.next)).await?;
+        }
+        if let Some(first) = at.first_normal {
+            let from_first = ask(self.shards.unread(stream, shard, first)).await?;
+            unread.oldest_arrival = from_first.oldest_arrival;
+        }
+        Ok(unread)
+    }
+
+    /// Removes expired records from the state. A shard that fails does not stop the others.
+    pub(crate) async fn trim(&self, stream: &Stream, queue: &Queue) -> Result<(), QueueError> {
+        let state = self.command(stream, queue, Command::Describe(true)).await?;
+        let shards = unfinished(stream, &state).into_iter();
+        let trims: Vec<_> = shards
+            .map(|(it, at)| self.needed_trim(stream, it, at))
+            .collect();
+        let trims = stream::iter(trims).buffer_unordered(CONCURRENT_SHARDS);
+        let mut trims: Vec<_> = trims.collect().await;
+        for at in &state.cursors {
+            let is_noted = at.cursor.expired_at.is_some() && at.first_kept.is_none();
+            if !is_noted && self.catalog.is_current() && has_expired(stream, at.shard) {
+                trims.push(Ok(Some(Trim {
+                    shard: at.shard,
+                    ..Trim::default()
+                })));
+            }
+        }
+        for trim in trims.iter().flatten().flatten() {
+            let command = || self.command(stream, queue, Command::Trim(*trim));
+            while command().await?.has_more {}
+        }
+        trims.into_iter().try_for_each(|it| it.map(drop))
+    }
+
+    async fn needed_trim(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        at: ShardCursor,
+    ) -> Result<Option<Trim>, QueueError> {
+        let first = ask(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
+        let first = first.ordinal;
+        let mut closed_end = None;
+        if shard.status.is_closed() && !at.cursor.is_closed {
+            let end = ask(self.shards.high_watermark(stream, shard)).await?;
+            let is_known = end.next_ordinal == at.cursor.end.max(first);
+            closed_end = (is_known && end.phase == ShardPhase::Closed).then_some(end.next_ordinal);
+        }
+        let is_needed = closed_end.is_some() || first > at.first_kept.unwrap_or(at.cursor.next);
+        Ok(is_needed.then_some(Trim {
+            shard: shard.id.index(),
+            first: Some(first),
+            closed_end,
+        }))
+    }
+}

@@ -1,0 +1,114 @@
+//! Measures all queues at regular intervals, and removes what their state no longer needs.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Queue, Snapshot, Stream};
+use anabranch_domain::{QueueId, QueueUid};
+use futures_util::{StreamExt as _, stream};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, warn};
+
+use crate::api::{Backlog, QueueError};
+use crate::metrics::QueueMetrics;
+use crate::protocol::{Command, Id, Identity, Retain};
+use crate::queues::Queues;
+
+/// The usual scrape interval of Prometheus.
+const INTERVAL: Duration = Duration::from_secs(15);
+/// The interval while queues are added or removed, or are not open.
+const SHORT_INTERVAL: Duration = Duration::from_secs(1);
+const CLEANING_INTERVAL: Duration = Duration::from_secs(30);
+const CONCURRENT_QUEUES: usize = 8;
+
+#[derive(Clone, Debug)]
+pub struct Measured {
+    pub id: QueueId,
+    pub uid: QueueUid,
+    /// `None` while the queue is not open.
+    pub backlog: Result<Option<Backlog>, QueueError>,
+}
+
+/// One process of an installation runs it.
+pub struct QueueMonitor {
+    pub queues: Arc<Queues>,
+    pub metrics: QueueMetrics,
+}
+
+impl QueueMonitor {
+    /// Calls `report` with the results of each round, until `stop` is cancelled.
+    pub async fn run(self, report: impl FnMut(&[Measured]) + Send, stop: CancellationToken) {
+        let both = async { tokio::join!(self.measure_regularly(report), self.clean_regularly()) };
+        stop.run_until_cancelled(both).await;
+    }
+
+    async fn measure_regularly(&self, mut report: impl FnMut(&[Measured])) {
+        let catalog = &self.queues.catalog;
+        let uids = |it: &Snapshot| it.queues().map(|it| it.1.uid).collect::<HashSet<_>>();
+        loop {
+            let (snapshot, next_round) = (catalog.snapshot(), Instant::now() + INTERVAL);
+            let all: Vec<_> = snapshot.queues().map(|it| self.measure(it)).collect();
+            let all: Vec<_> = stream::iter(all)
+                .buffered(CONCURRENT_QUEUES)
+                .collect()
+                .await;
+            self.metrics.show(&all, &snapshot);
+            report(&all);
+            let measured = uids(&snapshot);
+            drop(snapshot);
+            let are_open = !all.iter().any(|it| matches!(it.backlog, Ok(None)));
+            sleep(SHORT_INTERVAL).await;
+            while are_open && Instant::now() < next_round && uids(&catalog.snapshot()) == measured {
+                sleep(SHORT_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn measure(&self, (stream, queue): (&Arc<Stream>, &Queue)) -> Measured {
+        let backlog = self.queues.backlog(stream, queue).await;
+        if let Err(failure) = &backlog
+            && !matches!(failure, QueueError::NotFound)
+        {
+            warn!(queue = %queue.name, %failure, "backlog of a queue not measured");
+        }
+        Measured {
+            id: queue.id,
+            uid: queue.uid,
+            backlog,
+        }
+    }
+
+    async fn clean_regularly(&self) {
+        loop {
+            let snapshot = self.queues.catalog.snapshot();
+            for (stream, queue) in snapshot.queues() {
+                if let Err(failure) = self.queues.trim(stream, queue).await {
+                    debug!(queue = %queue.name, %failure, "expired records of a queue not removed");
+                }
+            }
+            drop(snapshot);
+            self.mark_orphans().await;
+            sleep(CLEANING_INTERVAL).await;
+        }
+    }
+
+    async fn mark_orphans(&self) {
+        let queues = &self.queues;
+        let internal = queues.internal_stream();
+        let Some(internal) = internal.filter(|_| queues.catalog.is_current()) else {
+            return;
+        };
+        let snapshot = queues.catalog.snapshot();
+        let ids = snapshot.queues().map(|it| Id::from(it.1.id.to_bits()));
+        let retain = Retain { ids: ids.collect() };
+        // These IDs reach each shard once.
+        for id in (0..internal.shards.len() as u128).map(QueueId::from_bits) {
+            let command = Command::Retain(retain.clone());
+            if let Err(failure) = queues.send_to(id, Identity::default(), command).await {
+                debug!(%failure, "state of deleted queues not marked");
+            }
+        }
+    }
+}

@@ -1,0 +1,341 @@
+//! The messages between gateways and the state of a queue, in Protocol Buffers. [`Identity`] and [`Cursor`] are also stored.
+//!
+//! A tag is never reused. Times are milliseconds.
+
+use anabranch_domain::catalog::{Queue, Stream};
+use prost::{Enumeration, Message, Oneof};
+
+/// The `operation` of each `StateRequest`.
+pub const OPERATION: &str = "Queue";
+/// A shard that has lost records was down for longer than this. See [`Offer::checked_end`].
+pub const UNCHECKED_GAP_MAX_MS: u64 = 500;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct Id {
+    #[prost(fixed64, tag = 1)]
+    high: u64,
+    #[prost(fixed64, tag = 2)]
+    low: u64,
+}
+
+impl From<u128> for Id {
+    #[expect(clippy::cast_possible_truncation, reason = "takes the lower half")]
+    fn from(bits: u128) -> Self {
+        Self {
+            high: (bits >> 64) as u64,
+            low: bits as u64,
+        }
+    }
+}
+
+impl From<Id> for u128 {
+    fn from(id: Id) -> Self {
+        Self::from(id.high) << 64 | Self::from(id.low)
+    }
+}
+
+/// One incarnation of a queue. The fields are those of [`Queue`].
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Identity {
+    #[prost(message, required, tag = 1)]
+    pub id: Id,
+    #[prost(message, required, tag = 2)]
+    pub uid: Id,
+    #[prost(message, required, tag = 3)]
+    pub scope: Id,
+    #[prost(message, required, tag = 4)]
+    pub stream: Id,
+}
+
+impl Identity {
+    pub fn of(stream: &Stream, queue: &Queue) -> Self {
+        Self {
+            id: queue.id.to_bits().into(),
+            uid: queue.uid.to_bits().into(),
+            scope: queue.scope.to_bits().into(),
+            stream: stream.uid.to_bits().into(),
+        }
+    }
+}
+
+/// How far a queue has come in one shard. A shard without a cursor has the default.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Cursor {
+    /// No record from this ordinal on has been delivered.
+    #[prost(uint64, tag = 1)]
+    pub next: u64,
+    /// The shard is known to have the records before this ordinal. At least `next`.
+    #[prost(uint64, tag = 2)]
+    pub end: u64,
+    /// The record before `end` has not arrived later.
+    #[prost(uint64, tag = 3)]
+    pub arrival: u64,
+    /// The number of rewinds. After one, an ordinal may belong to another record.
+    #[prost(uint32, tag = 4)]
+    pub epoch: u32,
+    /// Whether `end` is final.
+    #[prost(bool, tag = 5)]
+    pub is_closed: bool,
+    /// When the shard was found to have expired.
+    #[prost(uint64, optional, tag = 6)]
+    pub expired_at: Option<u64>,
+}
+
+impl Cursor {
+    /// Whether each record of the shard has been delivered.
+    pub const fn is_drained(&self) -> bool {
+        self.is_closed && self.next >= self.end
+    }
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Request {
+    #[prost(message, required, tag = 1)]
+    pub queue: Identity,
+    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    pub command: Option<Command>,
+}
+
+/// All commands except `Take` may be repeated.
+#[derive(Clone, PartialEq, Oneof)]
+pub enum Command {
+    #[prost(message, tag = 2)]
+    Open(Open),
+    /// Changes nothing. If true, the response has all cursors.
+    #[prost(bool, tag = 3)]
+    Describe(bool),
+    #[prost(message, tag = 4)]
+    Remove(()),
+    #[prost(message, tag = 5)]
+    Take(Take),
+    #[prost(message, tag = 6)]
+    Settle(Settle),
+    /// Releases the records of the `Take` with this token, whose response was lost.
+    #[prost(fixed64, tag = 7)]
+    Abandon(u64),
+    #[prost(message, tag = 8)]
+    Trim(Trim),
+    #[prost(message, tag = 9)]
+    Rewind(Rewind),
+    #[prost(message, tag = 10)]
+    Retain(Retain),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Open {
+    #[prost(uint64, tag = 1)]
+    pub began: u64,
+    /// When the queue or its stream was created, whichever is later. It orders incarnations.
+    #[prost(uint64, tag = 2)]
+    pub created: u64,
+    #[prost(message, repeated, tag = 3)]
+    pub cursors: Vec<ShardCursor>,
+}
+
+/// Puts visible records in flight.
+#[derive(Clone, PartialEq, Message)]
+pub struct Take {
+    #[prost(bool, tag = 1)]
+    pub is_dead: bool,
+    #[prost(uint32, tag = 2)]
+    pub limit: u32,
+    #[prost(uint64, tag = 3)]
+    pub visibility: u64,
+    #[prost(uint32, optional, tag = 4)]
+    pub max_receive_count: Option<u32>,
+    /// Random, and not zero.
+    #[prost(fixed64, tag = 5)]
+    pub token: u64,
+    #[prost(message, repeated, tag = 6)]
+    pub offers: Vec<Offer>,
+}
+
+/// The high watermark of a shard.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Offer {
+    #[prost(uint32, tag = 1)]
+    pub shard: u32,
+    #[prost(uint64, tag = 2)]
+    pub end: u64,
+    #[prost(uint64, tag = 3)]
+    pub arrival: u64,
+    #[prost(bool, tag = 4)]
+    pub is_closed: bool,
+    /// The gateway has checked that the shard still has the records before this [`Cursor::end`].
+    ///
+    /// A shard that does not sync its log loses its last records when all replicas lose power, and uses their ordinals again. So
+    /// after a gap between arrivals, a cursor advances only with this check.
+    #[prost(uint64, tag = 5)]
+    pub checked_end: u64,
+}
+
+impl Offer {
+    /// Whether the offer is known to continue the records that `cursor` has seen.
+    pub const fn continues(&self, cursor: &Cursor) -> bool {
+        cursor.end == 0
+            || self.checked_end == cursor.end
+            || self.arrival <= cursor.arrival.saturating_add(UNCHECKED_GAP_MAX_MS)
+    }
+}
+
+/// One delivery of a record.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Handle {
+    #[prost(uint32, tag = 1)]
+    pub shard: u32,
+    #[prost(uint64, tag = 2)]
+    pub ordinal: u64,
+    /// That of the `Take`.
+    #[prost(fixed64, tag = 3)]
+    pub token: u64,
+    /// Tells the record from one that has its ordinal after a rewind.
+    #[prost(uint64, tag = 4)]
+    pub first_receive: u64,
+    #[prost(bool, tag = 5)]
+    pub is_dead: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Settle {
+    #[prost(message, repeated, tag = 1)]
+    pub entries: Vec<Entry>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Entry {
+    #[prost(message, required, tag = 1)]
+    pub handle: Handle,
+    #[prost(enumeration = "Action", tag = 2)]
+    pub action: i32,
+    /// For `SetVisibility` and `Release`.
+    #[prost(uint64, tag = 3)]
+    pub visible_in: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Action {
+    /// Undoes a delivery that has not reached its caller.
+    Release = 0,
+    Acknowledge = 1,
+    Restore = 2,
+    SetVisibility = 3,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Outcome {
+    NotInFlight = 0,
+    Done = 1,
+    NotDeadLetter = 2,
+    VisibilityTooLong = 3,
+}
+
+/// Forgets records that have expired.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Trim {
+    #[prost(uint32, tag = 1)]
+    pub shard: u32,
+    /// The oldest record that is left. `None` if the whole shard has expired.
+    #[prost(uint64, optional, tag = 2)]
+    pub first: Option<u64>,
+    /// The end of the shard, if it is closed.
+    #[prost(uint64, optional, tag = 3)]
+    pub closed_end: Option<u64>,
+}
+
+/// Forgets the records from `end` on, which the shard has lost. Does nothing unless the cursor has this epoch.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Rewind {
+    #[prost(uint32, tag = 1)]
+    pub shard: u32,
+    #[prost(uint32, tag = 2)]
+    pub epoch: u32,
+    #[prost(uint64, tag = 3)]
+    pub end: u64,
+}
+
+/// Names the queues of the catalog. The state of another one is removed after a day. [`Request::queue`] is ignored.
+#[derive(Clone, PartialEq, Message)]
+pub struct Retain {
+    #[prost(message, repeated, tag = 1)]
+    pub ids: Vec<Id>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Standing {
+    NotOpen = 0,
+    Open = 1,
+    /// A later incarnation has the state.
+    Replaced = 2,
+}
+
+/// Describes the queue after the command. Only `standing` is set unless the queue is open.
+#[derive(Clone, PartialEq, Message)]
+pub struct Response {
+    #[prost(enumeration = "Standing", tag = 1)]
+    pub standing: i32,
+    #[prost(uint64, tag = 2)]
+    pub began: u64,
+    #[prost(message, required, tag = 3)]
+    pub normal: Counts,
+    #[prost(message, required, tag = 4)]
+    pub dead: Counts,
+    #[prost(uint64, tag = 5)]
+    pub state_bytes: u64,
+    #[prost(uint64, tag = 6)]
+    pub expired: u64,
+    /// Those of the shards that the command concerns.
+    #[prost(message, repeated, tag = 7)]
+    pub cursors: Vec<ShardCursor>,
+    #[prost(message, repeated, tag = 8)]
+    pub taken: Vec<Taken>,
+    /// One for each entry of a `Settle`.
+    #[prost(enumeration = "Outcome", repeated, tag = 9)]
+    pub outcomes: Vec<i32>,
+    /// A `Trim` has done only a part of its work.
+    #[prost(bool, tag = 10)]
+    pub has_more: bool,
+}
+
+/// The records before the cursors that are not acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Counts {
+    #[prost(uint64, tag = 1)]
+    pub visible: u64,
+    #[prost(uint64, tag = 2)]
+    pub in_flight: u64,
+    /// The time until one of them is visible. `None` if there are none.
+    #[prost(uint64, optional, tag = 3)]
+    pub visible_in: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct ShardCursor {
+    #[prost(uint32, tag = 1)]
+    pub shard: u32,
+    #[prost(message, required, tag = 2)]
+    pub cursor: Cursor,
+    /// The first record before the cursor that is not acknowledged. Only `Describe` sets it.
+    #[prost(uint64, optional, tag = 3)]
+    pub first_kept: Option<u64>,
+    /// Like `first_kept`, without dead letters.
+    #[prost(uint64, optional, tag = 4)]
+    pub first_normal: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Taken {
+    #[prost(message, required, tag = 1)]
+    pub handle: Handle,
+    #[prost(uint32, tag = 2)]
+    pub receive_count: u32,
+    /// That of the shard's cursor.
+    #[prost(uint32, tag = 3)]
+    pub epoch: u32,
+}
+
+pub(crate) fn millis(duration: std::time::Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

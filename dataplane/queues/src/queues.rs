@@ -1,0 +1,238 @@
+//! Sends commands to the state of a queue.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anabranch_catalog::Catalog;
+use anabranch_domain::catalog::{Queue, Shard, Stream};
+use anabranch_domain::names::QUEUES_STREAM;
+use anabranch_domain::{QueueId, QueueUid};
+use anabranch_process::{Clock, Entropy};
+use anabranch_shard_api::{ReadError, ShardClient, StateClient, StateError, StateRequest};
+use prost::Message as _;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use crate::api::{Backlog, Path, QueueError, Settlement};
+use crate::feed::Feed;
+use crate::protocol::{
+    Action, Command, Entry, Identity, OPERATION, Outcome, Request, Response, Settle, Standing,
+    millis,
+};
+use crate::receipt::{Receipt, Rejection};
+use crate::records::RecordCache;
+
+/// For a command with its retries. It covers an election.
+pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(8);
+const SHARD_TIME_LIMIT: Duration = Duration::from_secs(10);
+/// Requests to the shards of one stream at a time.
+pub(crate) const CONCURRENT_SHARDS: usize = 32;
+const BACKOFF: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(320);
+const CALLERS_MAX: usize = 20_000;
+
+/// The queues of an installation, as one process reaches them.
+pub struct Queues {
+    pub(crate) catalog: Arc<dyn Catalog>,
+    pub(crate) shards: Arc<dyn ShardClient>,
+    states: Arc<dyn StateClient>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) feeds: Mutex<HashMap<FeedKey, Arc<Feed>>>,
+    pub(crate) backlogs: Mutex<HashMap<QueueUid, (Instant, Backlog)>>,
+    pub(crate) records: RecordCache,
+    pub(crate) callers: Semaphore,
+    pub(crate) stopping: CancellationToken,
+}
+
+/// The UIDs of the queue and of its stream.
+pub(crate) type FeedKey = (u128, u128);
+
+pub(crate) fn feed_key(stream: &Stream, queue: &Queue) -> FeedKey {
+    (queue.uid.to_bits(), stream.uid.to_bits())
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Gives a request to a shard a deadline.
+pub(crate) async fn ask<T>(
+    request: impl Future<Output = Result<T, ReadError>>,
+) -> Result<T, QueueError> {
+    let response = timeout(SHARD_TIME_LIMIT, request).await;
+    Ok(response.unwrap_or_else(|_| Err(ReadError::Unavailable("no response".to_owned())))?)
+}
+
+/// The shard of the internal stream that has the state of a queue. That stream is never resharded.
+pub(crate) fn state_shard(internal: &Stream, id: QueueId) -> Option<&Arc<Shard>> {
+    let position = id.to_bits().checked_rem(internal.shards.len() as u128)?;
+    let mut shards = internal.shards.values();
+    shards.nth(usize::try_from(position).ok()?)
+}
+
+pub(crate) fn not_open() -> QueueError {
+    QueueError::NotOpen("its state is being created".to_owned())
+}
+
+impl Queues {
+    pub fn new(
+        catalog: Arc<dyn Catalog>,
+        shards: Arc<dyn ShardClient>,
+        states: Arc<dyn StateClient>,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            catalog,
+            shards,
+            states,
+            clock,
+            entropy,
+            feeds: Mutex::default(),
+            backlogs: Mutex::default(),
+            records: RecordCache::default(),
+            callers: Semaphore::new(CALLERS_MAX),
+            stopping: CancellationToken::new(),
+        })
+    }
+
+    /// Applies each settlement to its record. Returns one result for each entry, after the changes are committed.
+    pub async fn settle(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+        path: Path,
+        entries: &[(Receipt, Settlement)],
+    ) -> Result<Vec<Result<(), Rejection>>, QueueError> {
+        let checked = entries.iter().map(|(receipt, settlement)| {
+            if receipt.queue != queue.uid {
+                return Err(Rejection::OtherQueue);
+            }
+            if receipt.handle.is_dead != path.is_dead() {
+                return Err(Rejection::OtherPath);
+            }
+            let (action, visible_in) = match settlement {
+                Settlement::Acknowledge => (Action::Acknowledge, 0),
+                Settlement::Restore => (Action::Restore, 0),
+                Settlement::Visibility(time) => (Action::SetVisibility, millis(*time)),
+            };
+            Ok(Entry {
+                handle: receipt.handle,
+                action: action.into(),
+                visible_in,
+            })
+        });
+        let checked: Vec<_> = checked.collect();
+        let entries = checked.iter().flatten().copied().collect();
+        let command = Command::Settle(Settle { entries });
+        let response = self.command(stream, queue, command).await?;
+        let mut outcomes = response.outcomes();
+        let results = checked.into_iter().map(|entry| {
+            entry.and_then(|_| match outcomes.next().unwrap_or_default() {
+                Outcome::Done => Ok(()),
+                Outcome::NotInFlight => Err(Rejection::NotInFlight),
+                Outcome::NotDeadLetter => Err(Rejection::NotDeadLetter),
+                Outcome::VisibilityTooLong => Err(Rejection::VisibilityTooLong),
+            })
+        });
+        Ok(results.collect())
+    }
+
+    /// The stream that replicates the state of all queues, if it serves.
+    pub(crate) fn internal_stream(&self) -> Option<Arc<Stream>> {
+        let snapshot = self.catalog.snapshot();
+        let stream = snapshot.streams.get(QUEUES_STREAM);
+        stream.filter(|it| it.is_serving()).cloned()
+    }
+
+    /// Executes a command that may be repeated, and tells the waiting receives of this process what has changed.
+    pub(crate) async fn command(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+        command: Command,
+    ) -> Result<Response, QueueError> {
+        let response = opened(self.send(stream, queue, command).await?)?;
+        let feed = lock(&self.feeds).get(&feed_key(stream, queue)).cloned();
+        if let Some(feed) = feed {
+            feed.change(|view| view.note_counts(&response, Instant::now()));
+        }
+        Ok(response)
+    }
+
+    pub(crate) async fn send(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+        command: Command,
+    ) -> Result<Response, StateError> {
+        self.send_to(queue.id, Identity::of(stream, queue), command)
+            .await
+    }
+
+    /// Sends a command to the shard that has the state of `id`, until it is executed or until the time limit.
+    pub(crate) async fn send_to(
+        &self,
+        id: QueueId,
+        queue: Identity,
+        command: Command,
+    ) -> Result<Response, StateError> {
+        let may_repeat = !matches!(command, Command::Take(_));
+        let command = Some(command);
+        let request = StateRequest {
+            operation: OPERATION.to_owned(),
+            body: Request { queue, command }.encode_to_vec().into(),
+        };
+        let (deadline, mut pause) = (Instant::now() + TIME_LIMIT, BACKOFF);
+        loop {
+            let failure = match self.attempt(id, request.clone(), deadline).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            let is_final = match failure {
+                StateError::NotLeader { .. } | StateError::Unavailable(_) => false,
+                StateError::OutcomeUnknown(_) => !may_repeat,
+                StateError::Failed(_) => true,
+            };
+            if is_final || Instant::now() + pause >= deadline {
+                return Err(failure);
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(BACKOFF_MAX);
+        }
+    }
+
+    async fn attempt(
+        &self,
+        id: QueueId,
+        request: StateRequest,
+        deadline: Instant,
+    ) -> Result<Response, StateError> {
+        let Some(internal) = self.internal_stream() else {
+            if self.catalog.is_current() {
+                return Ok(Response::default());
+            }
+            let text = "the catalog is not current".to_owned();
+            return Err(StateError::Unavailable(text));
+        };
+        let shard = state_shard(&internal, id);
+        let shard = shard.ok_or_else(|| StateError::Unavailable("it has no shard".to_owned()))?;
+        let response = timeout_at(deadline, self.states.execute(&internal, shard, request)).await;
+        let response =
+            response.map_err(|_| StateError::OutcomeUnknown("no response".to_owned()))??;
+        Response::decode(response.body)
+            .map_err(|error| StateError::Failed(format!("the response is invalid: {error}")))
+    }
+}
+
+/// Fails unless the queue is open.
+pub(crate) fn opened(response: Response) -> Result<Response, QueueError> {
+    match response.standing() {
+        Standing::Open => Ok(response),
+        Standing::NotOpen => Err(not_open()),
+        Standing::Replaced => Err(QueueError::NotFound),
+    }
+}

@@ -1,0 +1,317 @@
+//! A receive: waits until its feed knows of visible records, takes them from the state, and reads them.
+//!
+//! Invariant: a record that is taken reaches the caller or is released. If the release fails too, the record returns when its
+//! visibility timeout ends.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Queue, Stream};
+use anabranch_domain::{ShardId, ShardUid, Timestamp};
+use anabranch_shard_api::StateError;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+use tracing::debug;
+
+use crate::api::{Delivery, QueueError, Receive};
+use crate::backlog::has_expired;
+use crate::feed::{Claim, Feed, TURN_RECORDS};
+use crate::protocol::{Action, Command, Entry, Handle, Rewind, Settle, Take, Taken, Trim, millis};
+use crate::queues::{Queues, ask, lock, opened};
+use crate::receipt::Receipt;
+use crate::records::{Found, Record};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A record that cannot be read stays invisible for this time, so that it does not hold up the others.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(2);
+
+/// One receive.
+struct Call {
+    queues: Arc<Queues>,
+    feed: Arc<Feed>,
+    stream: Arc<Stream>,
+    queue: Queue,
+    receive: Receive,
+}
+
+/// Deliveries that are released unless the caller gets them.
+struct Undelivered {
+    call: Arc<Call>,
+    deliveries: Vec<Delivery>,
+}
+
+impl Drop for Undelivered {
+    fn drop(&mut self) {
+        let handles = self.deliveries.iter().map(|it| it.receipt.handle);
+        self.call.release(handles, Duration::ZERO);
+    }
+}
+
+/// Passes the watch over a feed to another waiting receive.
+struct WakeNext<'a>(&'a Notify);
+
+impl Drop for WakeNext<'_> {
+    fn drop(&mut self) {
+        self.0.notify_one();
+    }
+}
+
+impl Queues {
+    /// Waits for visible records and puts them in flight. If the future is dropped, they become visible again.
+    pub async fn receive(
+        self: &Arc<Self>,
+        stream: &Arc<Stream>,
+        queue: &Queue,
+        receive: Receive,
+    ) -> Result<Vec<Delivery>, QueueError> {
+        let permit = self.callers.try_acquire();
+        let _permit = permit.map_err(|_| QueueError::TooManyCallers)?;
+        let call = Arc::new(Call {
+            queues: Arc::clone(self),
+            feed: self.feed(stream, queue),
+            stream: Arc::clone(stream),
+            queue: queue.clone(),
+            receive,
+        });
+        let (deadline, mut failure) = (Instant::now() + receive.wait, None);
+        while let Some(claim) = call.claim(deadline).await? {
+            // A task goes on when the caller leaves, and then releases what it has taken.
+            let taking = tokio::spawn(Arc::clone(&call).take(claim)).await;
+            let stopped = |_| Err(QueueError::Unavailable("the server is stopping".to_owned()));
+            match taking.unwrap_or_else(stopped) {
+                Ok(mut taken) if !taken.deliveries.is_empty() => {
+                    return Ok(std::mem::take(&mut taken.deliveries));
+                }
+                Ok(_) => failure = None,
+                Err(QueueError::NotFound) => return Err(QueueError::NotFound),
+                Err(error) => {
+                    failure = Some(error);
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        let failure = failure.or_else(|| lock(&call.feed.view).failure.clone());
+        let failure = failure.filter(|_| !self.stopping.is_cancelled());
+        failure.map_or(Ok(Vec::new()), Err)
+    }
+
+    /// Undoes deliveries that have not reached their caller.
+    pub fn give_back(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue, receipts: &[Receipt]) {
+        let handles = receipts.iter().map(|it| it.handle);
+        self.release(stream, queue, handles, Duration::ZERO);
+    }
+
+    fn release(
+        self: &Arc<Self>,
+        stream: &Arc<Stream>,
+        queue: &Queue,
+        handles: impl Iterator<Item = Handle>,
+        pause: Duration,
+    ) {
+        let entry = |handle| Entry {
+            handle,
+            action: Action::Release.into(),
+            visible_in: millis(pause),
+        };
+        let entries: Vec<_> = handles.map(entry).collect();
+        if !entries.is_empty() {
+            self.command_later(stream, queue, Command::Settle(Settle { entries }));
+        }
+    }
+
+    fn command_later(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue, command: Command) {
+        // A receive may be dropped together with the runtime.
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else {
+            return;
+        };
+        let (queues, stream, queue) = (Arc::clone(self), Arc::clone(stream), queue.clone());
+        runtime.spawn(async move {
+            if let Err(failure) = queues.command(&stream, &queue, command).await {
+                debug!(queue = %queue.name, %failure, "records stay in flight until their timeout");
+            }
+        });
+    }
+}
+
+impl Call {
+    /// Waits for records to claim. `None` at the deadline, and when the server stops.
+    async fn claim(&self, deadline: Instant) -> Result<Option<Claim>, QueueError> {
+        let Receive { path, limit, .. } = self.receive;
+        let wake = WakeNext(self.feed.wake(path));
+        let stopping = &self.queues.stopping;
+        while !stopping.is_cancelled() {
+            let now = Instant::now();
+            let claimed = {
+                let mut view = lock(&self.feed.view);
+                if matches!(view.failure, Some(QueueError::NotFound)) {
+                    return Err(QueueError::NotFound);
+                }
+                view.claim(path, limit.into(), now)
+            };
+            let until = match claimed {
+                Ok(claim) => return Ok(Some(claim)),
+                Err(_) if now >= deadline => break,
+                Err(retry_at) => retry_at.map_or(deadline, |it| it.min(deadline)),
+            };
+            let woken = timeout_at(until, wake.0.notified());
+            stopping.run_until_cancelled(woken).await;
+        }
+        Ok(None)
+    }
+
+    async fn take(self: Arc<Self>, claim: Claim) -> Result<Undelivered, QueueError> {
+        let mut token = [0; 8];
+        self.queues.entropy.fill(&mut token);
+        let token = u64::from_be_bytes(token).max(1);
+        let take = Command::Take(Take {
+            is_dead: self.receive.path.is_dead(),
+            limit: self.receive.limit,
+            visibility: millis(self.receive.visibility),
+            max_receive_count: self.max_receive_count(),
+            token,
+            offers: claim.offers(),
+        });
+        let response = self.queues.send(&self.stream, &self.queue, take).await;
+        if matches!(response, Err(StateError::OutcomeUnknown(_))) {
+            let abandon = Command::Abandon(token);
+            self.queues
+                .command_later(&self.stream, &self.queue, abandon);
+        }
+        let response = response.map_err(QueueError::from).and_then(opened);
+        self.feed
+            .change(|view| view.finish(claim, response.as_ref().ok(), Instant::now()));
+        self.read(&response?.taken).await
+    }
+
+    /// The setting may have changed while the receive waited.
+    fn max_receive_count(&self) -> Option<u32> {
+        let snapshot = self.queues.catalog.snapshot();
+        let queue = snapshot.queue(self.queue.id).map_or(&self.queue, |it| it.1);
+        queue.attributes.max_receive_count
+    }
+
+    /// Fails only if no record can be delivered.
+    async fn read(self: Arc<Self>, all: &[Taken]) -> Result<Undelivered, QueueError> {
+        let (mut deliveries, mut bytes) = (Vec::with_capacity(all.len()), 0);
+        let (mut unreadable, mut failed_shards, mut failure) = (Vec::new(), BTreeSet::new(), None);
+        for (position, taken) in all.iter().enumerate() {
+            let shard = taken.handle.shard;
+            if failed_shards.contains(&shard) {
+                unreadable.push(taken.handle);
+                continue;
+            }
+            match self.read_one(taken, &all[position..]).await {
+                Ok(None) => {}
+                Ok(Some(delivery)) => {
+                    bytes += delivery.data.len();
+                    if bytes > self.receive.bytes_max && !deliveries.is_empty() {
+                        self.release(all[position..].iter().map(|it| it.handle), Duration::ZERO);
+                        break;
+                    }
+                    deliveries.push(delivery);
+                }
+                Err(error) => {
+                    // Damage may concern one record only.
+                    if !matches!(error, QueueError::Failed(_)) {
+                        failed_shards.insert(shard);
+                        self.feed.change(|view| view.withdraw(shard));
+                    }
+                    unreadable.push(taken.handle);
+                    failure = Some(error);
+                }
+            }
+        }
+        self.release(unreadable.into_iter(), UNREADABLE_PAUSE);
+        match failure {
+            Some(failure) if deliveries.is_empty() => Err(failure),
+            _ => Ok(Undelivered {
+                call: self,
+                deliveries,
+            }),
+        }
+    }
+
+    /// `None` if the record does not exist any more. The state has then forgotten it.
+    async fn read_one(
+        &self,
+        taken: &Taken,
+        remaining: &[Taken],
+    ) -> Result<Option<Delivery>, QueueError> {
+        let (queues, index) = (&self.queues, taken.handle.shard);
+        let snapshot = queues.catalog.snapshot();
+        let stream = snapshot.streams.get(&self.stream.name);
+        let stream = stream.filter(|it| it.uid == self.stream.uid);
+        let stream = stream.ok_or(QueueError::NotFound)?;
+        let trim = |first| {
+            Command::Trim(Trim {
+                shard: index,
+                first,
+                closed_end: None,
+            })
+        };
+        let shard = ShardId::new(index).ok();
+        let command = match shard.and_then(|it| stream.shards.get(&it)) {
+            Some(shard) => {
+                let source = (self.queue.uid.to_bits(), &**stream, &**shard);
+                let ahead = read_ahead(taken, remaining);
+                match ask(queues.records.get(&*queues.shards, source, taken, ahead)).await? {
+                    Found::Record(it) => return Ok(Some(self.delivery(shard.uid, taken, it))),
+                    Found::Expired { first } => trim(Some(first)),
+                    Found::Lost { end } => Command::Rewind(Rewind {
+                        shard: index,
+                        epoch: taken.epoch,
+                        end,
+                    }),
+                }
+            }
+            None if queues.catalog.is_current() && has_expired(stream, index) => trim(None),
+            None => {
+                let text = "the catalog does not have a new shard yet".to_owned();
+                return Err(QueueError::Unavailable(text));
+            }
+        };
+        queues.command(stream, &self.queue, command).await?;
+        self.feed.change(|view| view.withdraw(index));
+        Ok(None)
+    }
+
+    fn delivery(&self, shard: ShardUid, taken: &Taken, record: Record) -> Delivery {
+        let (queue, handle) = (self.queue.uid, taken.handle);
+        let shard = shard.to_bits();
+        let key = record.partition_key.as_deref().map(String::from_utf8_lossy);
+        Delivery {
+            receipt: Receipt { queue, handle },
+            record_id: format!(
+                "{:016x}{:016x}",
+                (shard >> 64) ^ (shard & u128::from(u64::MAX)),
+                handle.ordinal
+            ),
+            partition_key: key.map(std::borrow::Cow::into_owned),
+            data: record.data,
+            arrival: record.arrival,
+            // The two times come from different clocks.
+            first_receive: Timestamp::from_millis(handle.first_receive).max(record.arrival),
+            receive_count: taken.receive_count,
+        }
+    }
+
+    fn release(&self, handles: impl Iterator<Item = Handle>, pause: Duration) {
+        self.queues
+            .release(&self.stream, &self.queue, handles, pause);
+    }
+}
+
+/// How many records to read from `taken` on. The neighbours of single returned records are probably acknowledged.
+fn read_ahead(taken: &Taken, remaining: &[Taken]) -> usize {
+    let Handle { shard, ordinal, .. } = taken.handle;
+    let following = remaining.iter().zip(ordinal..);
+    let run = following.take_while(|(it, at)| (it.handle.shard, it.handle.ordinal) == (shard, *at));
+    match run.count() {
+        count @ ..5 if taken.receive_count > 1 => count,
+        _ => usize::try_from(TURN_RECORDS).unwrap_or(usize::MAX),
+    }
+}

@@ -1,0 +1,180 @@
+//! Reads the records that the state has handed out.
+//!
+//! A log entry has up to 500 records, and a receive takes ten. So a read goes ahead, and the following receives share it.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::{ShardUid, Timestamp};
+use anabranch_shard_api::{ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ShardClient};
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::protocol::Taken;
+use crate::queues::lock;
+
+const BLOCK_BYTES_MAX: usize = 1 << 20;
+const CACHE_BYTES_MAX: usize = 16 << 20;
+const CACHE_BLOCKS_MAX: usize = 64;
+/// Bounds how long a record is delivered after it has expired.
+const BLOCK_AGE_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub(crate) struct Record {
+    pub(crate) data: Bytes,
+    pub(crate) partition_key: Option<Bytes>,
+    pub(crate) arrival: Timestamp,
+}
+
+pub(crate) enum Found {
+    Record(Record),
+    /// The shard now begins with this ordinal.
+    Expired {
+        first: u64,
+    },
+    /// The shard has lost the record, and now ends before this ordinal.
+    Lost {
+        end: u64,
+    },
+}
+
+/// The log that an ordinal refers to. Each queue counts its own epochs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Source {
+    queue: u128,
+    shard: ShardUid,
+    epoch: u32,
+}
+
+/// Records that follow each other.
+struct Block {
+    source: Source,
+    first: u64,
+    records: Vec<Record>,
+    bytes: usize,
+    read_at: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct RecordCache {
+    blocks: Mutex<VecDeque<Block>>,
+    /// Receives that miss the same block wait for one read.
+    reads: Mutex<HashMap<ShardUid, Weak<tokio::sync::Mutex<()>>>>,
+}
+
+impl RecordCache {
+    /// Reads up to `ahead` records unless the cache has the one that was taken.
+    pub(crate) async fn get(
+        &self,
+        shards: &dyn ShardClient,
+        (queue, stream, shard): (u128, &Stream, &Shard),
+        taken: &Taken,
+        ahead: usize,
+    ) -> Result<Found, ReadError> {
+        let ordinal = taken.handle.ordinal;
+        let source = Source {
+            queue,
+            shard: shard.uid,
+            epoch: taken.epoch,
+        };
+        if let Some(record) = self.cached(source, ordinal) {
+            return Ok(Found::Record(record));
+        }
+        let _reading = self.read_lock(shard.uid).lock_owned().await;
+        if let Some(record) = self.cached(source, ordinal) {
+            return Ok(Found::Record(record));
+        }
+        let limits = ReadLimits {
+            records_max: ahead,
+            bytes_max: BLOCK_BYTES_MAX,
+        };
+        let mut from = ReadFrom::Ordinal(ordinal);
+        loop {
+            let batch = shards.read(stream, shard, from, limits, Reader::Search);
+            let batch = batch.await?;
+            let first = batch.records().next().transpose()?;
+            let first = first.map_or(batch.next.ordinal, |it| it.ordinal);
+            let end = batch.high_watermark.next_ordinal;
+            if first > ordinal {
+                return Ok(Found::Expired { first });
+            } else if let Some(record) = self.insert(source, ordinal, &batch)? {
+                return Ok(Found::Record(record));
+            } else if end <= ordinal && !batch.may_be_behind {
+                return Ok(Found::Lost { end });
+            } else if batch.is_at_end() || from == ReadFrom::Resume(batch.next) {
+                let text = "no replica has returned the record".to_owned();
+                return Err(ReadError::Unavailable(text));
+            }
+            from = ReadFrom::Resume(batch.next);
+        }
+    }
+
+    fn cached(&self, source: Source, ordinal: u64) -> Option<Record> {
+        let mut blocks = lock(&self.blocks);
+        let is_old = |it: &Block| it.read_at.elapsed() > BLOCK_AGE_MAX;
+        while blocks.back().is_some_and(is_old) {
+            blocks.pop_back();
+        }
+        let mut of_source = blocks.iter().filter(|it| it.source == source);
+        of_source.find_map(|block| {
+            let position = usize::try_from(ordinal.checked_sub(block.first)?).ok()?;
+            block.records.get(position).cloned()
+        })
+    }
+
+    fn read_lock(&self, shard: ShardUid) -> Arc<tokio::sync::Mutex<()>> {
+        let mut reads = lock(&self.reads);
+        reads
+            .get(&shard)
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| {
+                reads.retain(|_, it| it.strong_count() > 0);
+                let new = Arc::default();
+                reads.insert(shard, Arc::downgrade(&new));
+                new
+            })
+    }
+
+    /// Keeps the records of `batch` from `first` on. Returns the first.
+    fn insert(
+        &self,
+        source: Source,
+        first: u64,
+        batch: &ReadBatch,
+    ) -> Result<Option<Record>, ReadError> {
+        let mut records = Vec::with_capacity(batch.len());
+        for (record, ordinal) in batch.records().zip(first..) {
+            let record = record?;
+            if record.ordinal != ordinal {
+                break;
+            }
+            records.push(Record {
+                data: record.share(record.data),
+                partition_key: record.partition_key.map(|it| record.share(it.as_bytes())),
+                arrival: record.arrival,
+            });
+        }
+        let wanted = records.first().cloned();
+        if records.len() > 1 {
+            let mut blocks = lock(&self.blocks);
+            blocks.push_front(Block {
+                source,
+                first,
+                records,
+                // A record keeps its whole entry in memory.
+                bytes: batch.slices().map(|it| it.entry.payload().len()).sum(),
+                read_at: Instant::now(),
+            });
+            let mut bytes = 0;
+            let fitting = blocks.iter().take(CACHE_BLOCKS_MAX).take_while(|it| {
+                bytes += it.bytes;
+                bytes <= CACHE_BYTES_MAX
+            });
+            let count = fitting.count();
+            blocks.truncate(count);
+        }
+        Ok(wanted)
+    }
+}

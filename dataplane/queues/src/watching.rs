@@ -1,0 +1,310 @@
+//! Keeps a [`Feed`] current while its queue has receives: one watcher waits on each shard, and one on the log of the state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Queue, Shard, ShardStatus, Stream};
+use anabranch_domain::{ShardId, ShardPhase, Timestamp};
+use anabranch_shard_api::{ReadFrom, ReadLimits, Reader, ReplicaSelector};
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tracing::{debug, warn};
+
+use crate::api::QueueError;
+use crate::feed::{Feed, ShardView};
+use crate::protocol::{Command, Cursor, Offer, Response, Rewind};
+use crate::queues::{CONCURRENT_SHARDS, Queues, ask, feed_key, lock, not_open, state_shard};
+
+/// A feed ends after this time without a receive.
+const IDLE_MAX: Duration = Duration::from_mins(1);
+/// A watcher then asks again, because the leader that it waits on may have been replaced.
+const WAIT_MAX: Duration = Duration::from_secs(15);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Bounds the work for a catalog or a state that changes all the time.
+const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(200);
+
+struct Watchers {
+    queues: Arc<Queues>,
+    feed: Arc<Feed>,
+    /// Only for its identity. Shards are looked up in the catalog.
+    stream: Arc<Stream>,
+    queue: Queue,
+    requests: Semaphore,
+}
+
+impl Queues {
+    /// The feed of a queue. Starts it if it does not run.
+    pub(crate) fn feed(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue) -> Arc<Feed> {
+        let (now, mut feeds) = (Instant::now(), lock(&self.feeds));
+        let feed = feeds.entry(feed_key(stream, queue)).or_insert_with(|| {
+            let feed = Arc::new(Feed::new(now));
+            let watchers = Arc::new(Watchers {
+                queues: Arc::clone(self),
+                feed: Arc::clone(&feed),
+                stream: Arc::clone(stream),
+                queue: queue.clone(),
+                requests: Semaphore::new(CONCURRENT_SHARDS),
+            });
+            tokio::spawn(watchers.run());
+            feed
+        });
+        lock(&feed.view).last_receive = now;
+        Arc::clone(feed)
+    }
+}
+
+impl Watchers {
+    async fn run(self: Arc<Self>) {
+        tokio::select! {
+            biased;
+            () = self.queues.stopping.cancelled() => {}
+            () = self.until_idle() => return,
+            () = self.follow_catalog() => {
+                self.feed.change(|view| view.failure = Some(QueueError::NotFound));
+            }
+            () = self.watch_state() => {}
+        }
+        lock(&self.queues.feeds).remove(&feed_key(&self.stream, &self.queue));
+    }
+
+    /// Removes the feed when it is idle. No receive waits that long.
+    async fn until_idle(&self) {
+        loop {
+            let end = {
+                let mut feeds = lock(&self.queues.feeds);
+                let end = lock(&self.feed.view).last_receive + IDLE_MAX;
+                if end <= Instant::now() {
+                    feeds.remove(&feed_key(&self.stream, &self.queue));
+                    return;
+                }
+                end
+            };
+            sleep_until(end).await;
+        }
+    }
+
+    /// The stream as the catalog has it now. `None` if the queue is deleted.
+    fn current_stream(&self) -> Option<Arc<Stream>> {
+        let snapshot = self.queues.catalog.snapshot();
+        let (stream, queue) = snapshot.queue(self.queue.id)?;
+        let is_same = feed_key(stream, queue) == feed_key(&self.stream, &self.queue);
+        is_same.then(|| Arc::clone(stream))
+    }
+
+    /// Opens the queue if it is not open.
+    async fn describe(&self, with_cursors: bool) -> Result<Response, QueueError> {
+        let described = async {
+            let stream = self.current_stream().ok_or(QueueError::NotFound)?;
+            let describe = || {
+                let command = Command::Describe(with_cursors);
+                self.queues.command(&stream, &self.queue, command)
+            };
+            match describe().await {
+                Err(failure @ QueueError::NotOpen(_)) => {
+                    lock(&self.feed.view).failure.get_or_insert(failure);
+                    self.queues.open(&stream, &self.queue).await?;
+                    describe().await
+                }
+                described => described,
+            }
+        };
+        let described = described.await;
+        let failure = described.as_ref().err().cloned();
+        self.feed.change(|view| view.failure = failure);
+        described
+    }
+
+    /// Starts a watcher for each shard that may have new records. Returns when the queue is deleted.
+    async fn follow_catalog(self: &Arc<Self>) {
+        let cursors: BTreeMap<_, _> = loop {
+            match self.describe(true).await {
+                Ok(it) => break it.cursors.iter().map(|it| (it.shard, it.cursor)).collect(),
+                Err(QueueError::NotFound) => return,
+                Err(_) => sleep(RETRY_PAUSE).await,
+            }
+        };
+        let (mut versions, mut tasks) = (self.queues.catalog.subscribe(), JoinSet::new());
+        while let Some(stream) = self.current_stream() {
+            while tasks.try_join_next().is_some() {}
+            self.start_watchers(&stream, &cursors, &mut tasks);
+            drop(stream);
+            sleep(ROUND_INTERVAL_MIN).await;
+            if versions.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn start_watchers(
+        self: &Arc<Self>,
+        stream: &Stream,
+        cursors: &BTreeMap<u32, Cursor>,
+        tasks: &mut JoinSet<()>,
+    ) {
+        let mut view = lock(&self.feed.view);
+        for shard in stream.shards.values() {
+            let index = shard.id.index();
+            if shard.status == ShardStatus::Creating || view.shards.contains_key(&index) {
+                continue;
+            }
+            let cursor = cursors.get(&index).copied().unwrap_or_default();
+            if !cursor.is_drained() {
+                let new = ShardView::of(cursor);
+                tasks.spawn(Arc::clone(self).watch_shard(shard.id, Arc::clone(&new.changed)));
+                view.shards.insert(index, new);
+            }
+        }
+        view.shards.retain(|index, _| {
+            ShardId::new(*index).is_ok_and(|it| stream.shards.contains_key(&it))
+        });
+    }
+
+    /// Learns of records that return because of a call to another gateway.
+    async fn watch_state(&self) {
+        loop {
+            sleep(ROUND_INTERVAL_MIN).await;
+            let round = async {
+                let internal = self.queues.internal_stream().ok_or_else(not_open)?;
+                let shard = state_shard(&internal, self.queue.id).ok_or_else(not_open)?;
+                let end = ask(self.queues.shards.high_watermark(&internal, shard)).await;
+                self.describe(false).await?;
+                self.wait_past(&internal, shard, end?.end_index).await;
+                Ok::<_, QueueError>(())
+            };
+            if let Err(failure) = round.await {
+                debug!(queue = %self.queue.name, %failure, "state of a queue not watched");
+            }
+        }
+    }
+
+    async fn wait_past(&self, stream: &Stream, shard: &Shard, end_index: u64) {
+        let now = Instant::now();
+        let leader = ReplicaSelector::from_replicas(&[], 0, 0, now);
+        let shards = &self.queues.shards;
+        let waiting = shards.wait_past(&leader, stream, shard, end_index, now + WAIT_MAX);
+        waiting.await;
+    }
+
+    /// Offers the records of a shard until its last one is delivered, or until it leaves the catalog.
+    async fn watch_shard(self: Arc<Self>, id: ShardId, changed: Arc<Notify>) {
+        let (index, mut last_end) = (id.index(), None);
+        while let Some(stream) = self.current_stream()
+            && let Some(shard) = stream.shards.get(&id)
+            && let Some(cursor) = self.with_shard(index, |it| it.cursor)
+        {
+            let (offer, end_index) = match self.observe(&stream, shard, cursor).await {
+                Ok(observed) => observed,
+                Err(failure) => {
+                    debug!(queue = %self.queue.name, shard = %id, %failure, "shard not watched");
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+            };
+            self.feed.change(|view| view.offer(offer));
+            // The shard is not asked again while the offer has records, and a closed one never.
+            let is_used = |it: &ShardView| it.unclaimed() == 0 && !offer.is_closed;
+            self.until(index, &changed, |it| !it.has_offer() || is_used(it))
+                .await;
+            if last_end.replace(end_index) == Some(end_index) {
+                // A wait may return at once.
+                let withdrawn = self.until(index, &changed, |it| !it.has_offer());
+                let _ = timeout(RETRY_PAUSE / 10, withdrawn).await;
+            }
+            tokio::select! {
+                biased;
+                () = self.until(index, &changed, |it| !it.has_offer()) => {}
+                () = self.wait_past(&stream, shard, end_index) => {}
+            }
+        }
+    }
+
+    fn with_shard<T>(&self, index: u32, read: impl FnOnce(&ShardView) -> T) -> Option<T> {
+        lock(&self.feed.view).shards.get(&index).map(read)
+    }
+
+    async fn until(&self, index: u32, changed: &Notify, holds: impl Fn(&ShardView) -> bool) {
+        while self.with_shard(index, &holds) == Some(false) {
+            // Nobody wakes the watcher of a shard that has expired.
+            let _ = timeout(IDLE_MAX, changed.notified()).await;
+        }
+    }
+
+    /// Returns the offer of a shard, and the end of its log. Rewinds the cursor if the shard has lost records.
+    async fn observe(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        cursor: Cursor,
+    ) -> Result<(Offer, u64), QueueError> {
+        let _permit = self.requests.acquire().await;
+        let end = ask(self.queues.shards.high_watermark(stream, shard)).await?;
+        let mut offer = Offer {
+            shard: shard.id.index(),
+            end: end.next_ordinal,
+            arrival: end.last_arrival.as_millis(),
+            is_closed: end.phase == ShardPhase::Closed,
+            checked_end: 0,
+        };
+        if offer.end < cursor.end || !offer.continues(&cursor) {
+            if let Some(end) = self.lost_from(stream, shard, cursor).await? {
+                self.rewind(stream, shard, cursor.epoch, end).await?;
+                return Err(QueueError::Unavailable("the cursor was rewound".to_owned()));
+            }
+            offer.checked_end = cursor.end;
+        }
+        Ok((offer, end.end_index))
+    }
+
+    /// The first of the records before `cursor.end` that the shard has lost.
+    async fn lost_from(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        cursor: Cursor,
+    ) -> Result<Option<u64>, QueueError> {
+        let (shards, known) = (&self.queues.shards, Timestamp::from_millis(cursor.arrival));
+        let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
+        let first_later = ask(shards.locate(stream, shard, later)).await?.ordinal;
+        if first_later >= cursor.end {
+            return Ok(None);
+        }
+        // A replica that lags, or a corrected clock, looks the same so far. A needless rewind delivers acknowledged records.
+        let one = ReadLimits {
+            records_max: 1,
+            bytes_max: 1,
+        };
+        let last = ReadFrom::Ordinal(cursor.end - 1);
+        let batch = ask(shards.read(stream, shard, last, one, Reader::Search)).await?;
+        if batch.may_be_behind {
+            let text = "the shard has no leader".to_owned();
+            return Err(QueueError::Unavailable(text));
+        }
+        let end = batch.high_watermark;
+        let is_replaced = |it: Timestamp| it > known && it <= end.last_arrival;
+        let is_lost =
+            end.next_ordinal < cursor.end || batch.last_arrival().is_some_and(is_replaced);
+        Ok(is_lost.then_some(first_later))
+    }
+
+    async fn rewind(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        epoch: u32,
+        end: u64,
+    ) -> Result<(), QueueError> {
+        warn!(queue = %self.queue.name, shard = %shard.id, end, "shard has lost records, rewinding the queue");
+        let shard = shard.id.index();
+        let command = Command::Rewind(Rewind { shard, epoch, end });
+        let response = self.queues.command(stream, &self.queue, command).await?;
+        self.feed.change(|view| {
+            view.withdraw(shard);
+            if let (Some(known), [rewound]) = (view.shards.get_mut(&shard), &response.cursors[..]) {
+                known.cursor = rewound.cursor;
+            }
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,175 @@
+//! `anabranch queue`: lists queues, receives and acknowledges their records, and shows and restores dead letters.
+
+mod api;
+mod dead_letters;
+mod handles;
+mod receive;
+mod record;
+
+use anabranch_client::command::{
+    ClientArgs, Failure, Outcome, Output, OutputArgs, print_json, print_line,
+};
+use anabranch_client::rfc3339;
+use anabranch_wire::shapes::QueueSummary;
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+
+use self::api::{Queue, Settlement, list_queues};
+use super::status::table;
+
+/// Receive and acknowledge the records of a queue, and restore its dead letters
+///
+/// `anabranch status` shows how many records each queue has.
+#[derive(Debug, Args)]
+#[command(after_long_help = EXAMPLES, args_conflicts_with_subcommands = true, alias = "queues")]
+pub(super) struct QueueArgs {
+    #[command(subcommand)]
+    command: Option<QueueCommand>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  anabranch queue                                        list all queues
+  anabranch queue receive jobs --wait 20s                print up to ten records, each after its receipt handle
+  anabranch queue ack jobs HANDLE
+  anabranch queue receive jobs --ack --limit 1000 > jobs.txt
+  anabranch queue dead jobs -v                           print the dead letters
+  anabranch queue restore jobs --all                     deliver them again
+  anabranch queue dead jobs -o json | grep order-4711 | anabranch queue restore jobs";
+
+#[derive(Debug, Subcommand)]
+enum QueueCommand {
+    /// List the queues (the default)
+    List {
+        /// Only the queues of this stream
+        stream: Option<String>,
+        #[command(flatten)]
+        client: ClientArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    Receive(receive::ReceiveArgs),
+    /// Acknowledge records, so that the queue does not deliver them again
+    Ack {
+        #[command(flatten)]
+        target: Target,
+        /// Receipt handles [default: from standard input, one a line, or the output of `receive` or `dead`]
+        handles: Vec<String>,
+        /// The handles are those of dead letters, which this discards
+        #[arg(long)]
+        dead: bool,
+    },
+    Dead(dead_letters::DeadArgs),
+    /// Restore dead letters, so that the queue delivers them again
+    Restore {
+        #[command(flatten)]
+        target: Target,
+        /// Receipt handles [default: from standard input, one a line, or the output of `dead`]
+        handles: Vec<String>,
+        /// Restore each dead letter once. Leaves those that fail again meanwhile, and records that arrive meanwhile
+        #[arg(long, conflicts_with = "handles")]
+        all: bool,
+    },
+}
+
+/// The arguments of all commands for one queue.
+#[derive(Debug, Args)]
+struct Target {
+    /// Name or ARN of the queue. A name needs the permission kinesis:ListQueues
+    queue: String,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+impl Target {
+    async fn find(&self) -> Result<Queue, Failure> {
+        Queue::find(self.client.connect()?, &self.queue).await
+    }
+}
+
+pub(super) async fn run(args: QueueArgs) -> Result<Outcome, Failure> {
+    match args.command {
+        None => list(None, &args.client, &args.output).await,
+        Some(QueueCommand::List {
+            stream,
+            client,
+            output,
+        }) => list(stream.as_deref(), &client, &output).await,
+        Some(QueueCommand::Receive(args)) => receive::run(&args).await,
+        Some(QueueCommand::Ack {
+            target,
+            handles,
+            dead,
+        }) => {
+            let settlement = if dead {
+                Settlement::AcknowledgeDeadLetter
+            } else {
+                Settlement::Acknowledge
+            };
+            handles::run(&target, settlement, &handles).await
+        }
+        Some(QueueCommand::Dead(args)) => dead_letters::show(&args).await,
+        Some(QueueCommand::Restore {
+            target,
+            handles,
+            all,
+        }) => {
+            if all {
+                dead_letters::restore_all(&target).await
+            } else {
+                handles::run(&target, Settlement::Restore, &handles).await
+            }
+        }
+    }
+}
+
+async fn list(
+    stream: Option<&str>,
+    client: &ClientArgs,
+    output: &OutputArgs,
+) -> Result<Outcome, Failure> {
+    let kinesis = client.connect()?;
+    let mut queues = list_queues(&kinesis).await?;
+    if let Some(stream) = stream {
+        queues.retain(|it| stream_name(it) == stream);
+        if queues.is_empty() {
+            // A misspelled name is an error.
+            anabranch_client::stream_summary(&kinesis, stream).await?;
+        }
+    }
+    queues.sort_by(|one, other| one.queue_name.cmp(&other.queue_name));
+    match output.output {
+        Output::Json => print_json(&queues.iter().map(as_json).collect())?,
+        Output::Text if queues.is_empty() => output.print_status("no queues"),
+        Output::Text => {
+            let rows = queues.iter().map(|it| {
+                let (name, status) = (it.queue_name.as_str(), it.queue_status.as_str());
+                let cells = [name, stream_name(it), status, it.queue_arn.as_str()];
+                cells.map(str::to_owned).to_vec()
+            });
+            print_line(&table(&["QUEUE", "STREAM", "STATUS", "ARN"], rows))?;
+        }
+    }
+    Ok(Outcome::Done)
+}
+
+fn stream_name(queue: &QueueSummary) -> &str {
+    let arn = queue.streams.first().map_or("", |it| &it.stream_arn);
+    arn.rsplit_once('/').map_or(arn, |(_, name)| name)
+}
+
+fn as_json(queue: &QueueSummary) -> Value {
+    json!({
+        "name": queue.queue_name,
+        "arn": queue.queue_arn,
+        "stream": stream_name(queue),
+        "status": queue.queue_status,
+        "created": rfc3339(queue.queue_creation_timestamp),
+    })
+}

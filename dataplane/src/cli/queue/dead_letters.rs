@@ -1,0 +1,222 @@
+//! `anabranch queue dead` and `restore --all`: goes through the dead letters of a queue.
+//!
+//! The API cannot list them. A command receives them, keeps them in flight so that the next receive returns others, and makes
+//! them visible at its end.
+
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::{Duration, Instant, SystemTime};
+
+use anabranch_client::command::{Failure, Outcome, group_digits, print_message};
+use anabranch_client::{CallError, timestamp};
+use anabranch_wire::Action;
+use anabranch_wire::shapes::QueueRecord;
+use clap::Args;
+
+use super::Target;
+use super::api::{BATCH_MAX, Queue, Settlement, WAIT_MIN};
+use super::handles::Tally;
+use super::record::Style;
+
+/// How long dead letters stay in flight if the command is killed.
+const VISIBILITY: Duration = Duration::from_mins(5);
+/// Below the 120,000 records in flight at which a receive returns nothing, as if no dead letter were left.
+const IN_FLIGHT_MAX: usize = 100_000;
+/// `restore --all` ends after this time with only dead letters that it leaves.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// Print dead letters, each after its receipt handle and a tab
+///
+/// This counts as a receive: their receive counts rise, and handles of earlier receives are outdated. Other callers do
+/// not get them while the command runs. They are visible again afterwards.
+#[derive(Debug, Args)]
+pub(super) struct DeadArgs {
+    /// Stop after this number of dead letters, at most 100000
+    #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100, value_parser = parse_limit)]
+    limit: usize,
+
+    /// Print arrival time, record ID, receive count and partition key before the data
+    #[arg(long, short)]
+    verbose: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+fn parse_limit(text: &str) -> Result<usize, String> {
+    let limit = text.parse().ok();
+    let limit = limit.filter(|it| (1..=IN_FLIGHT_MAX).contains(it));
+    limit.ok_or_else(|| format!("expected 1 to {IN_FLIGHT_MAX}"))
+}
+
+/// The dead letters that this command keeps in flight.
+struct InFlight<'a> {
+    queue: &'a Queue,
+    /// The newest handle, by record ID.
+    handles: HashMap<String, String>,
+}
+
+impl<'a> InFlight<'a> {
+    fn new(queue: &'a Queue) -> Self {
+        let handles = HashMap::new();
+        Self { queue, handles }
+    }
+
+    async fn receive(&mut self, limit: usize) -> Result<Vec<QueueRecord>, CallError> {
+        let action = Action::ReceiveDeadLetterQueueRecords;
+        let receive = self
+            .queue
+            .receive(action, limit, WAIT_MIN, Some(VISIBILITY));
+        let records = receive.await?;
+        for record in &records {
+            let handle = record.receipt_handle.clone();
+            self.handles.insert(record.record_id.clone(), handle);
+        }
+        Ok(records)
+    }
+
+    /// Makes the dead letters visible, and returns the `result` of the command. A failure makes a success partial.
+    async fn release(self, result: Result<Outcome, Failure>) -> Result<Outcome, Failure> {
+        let handles: Vec<String> = self.handles.into_values().collect();
+        let release = async {
+            let mut failure = None;
+            for batch in handles.chunks(BATCH_MAX) {
+                let failed = match self.queue.release_dead_letters(batch).await {
+                    Ok(failed) => failed,
+                    Err(error) => return Some(error.to_string()),
+                };
+                // An invalid handle is not in flight: the next command of a pipeline may have restored its record.
+                let mut codes = failed.into_iter().map(|it| it.error_code);
+                failure = failure.or_else(|| codes.find(|it| it != "InvalidArgumentException"));
+            }
+            failure
+        };
+        let failure = tokio::select! {
+            failure = release => failure,
+            _ = tokio::signal::ctrl_c() => Some("interrupted".to_owned()),
+        };
+        let Some(failure) = failure else {
+            return result;
+        };
+        let minutes = VISIBILITY.as_secs() / 60;
+        print_message(&format!(
+            "warning: dead letters stay in flight for up to {minutes} minutes: {failure}"
+        ));
+        match result {
+            Ok(Outcome::Done) => Ok(Outcome::Partly),
+            other => other,
+        }
+    }
+}
+
+async fn until_interrupted(
+    work: impl Future<Output = Result<Outcome, Failure>>,
+) -> Result<Outcome, Failure> {
+    tokio::select! {
+        biased;
+        _ = tokio::signal::ctrl_c() => Ok(Outcome::Interrupted),
+        result = work => result,
+    }
+}
+
+pub(super) async fn show(args: &DeadArgs) -> Result<Outcome, Failure> {
+    let queue = args.target.find().await?;
+    let mut in_flight = InFlight::new(&queue);
+    let result = until_interrupted(print_each(args, &mut in_flight)).await;
+    in_flight.release(result).await
+}
+
+async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Outcome, Failure> {
+    let output = &args.target.output;
+    let style = Style {
+        output: output.output,
+        verbose: args.verbose,
+        with_handle: true,
+    };
+    let (mut seen, mut repeated) = (HashSet::new(), 0);
+    while seen.len() < args.limit {
+        let mut records = in_flight.receive(args.limit - seen.len()).await?;
+        let received = records.len();
+        if received == 0 {
+            if seen.is_empty() {
+                output.print_status("no visible dead letters");
+            }
+            return Ok(Outcome::Done);
+        }
+        records.retain(|it| seen.insert(it.record_id.clone()));
+        style.print(&records)?;
+        // They come again if the reader of the output takes longer than their visibility timeout.
+        repeated += received - records.len();
+        if repeated > args.limit {
+            print_message("error: stopped, because dead letters come again before all are printed");
+            return Ok(Outcome::Partly);
+        }
+    }
+    output.print_status("stopped at --limit; the queue may have more dead letters");
+    Ok(Outcome::Done)
+}
+
+pub(super) async fn restore_all(target: &Target) -> Result<Outcome, Failure> {
+    let queue = target.find().await?;
+    let mut in_flight = InFlight::new(&queue);
+    let mut tally = Tally::new(Settlement::Restore);
+    let result = until_interrupted(restore_each(&mut in_flight, &mut tally)).await;
+    let left = in_flight.handles.len() as u64;
+    let result = in_flight.release(result).await;
+    let of_entries = tally.report(&target.output);
+    let outcome = result?;
+    if outcome == Outcome::Done && left > 0 && !tally.has_failures() {
+        target.output.print_status(&format!(
+            "{} left, which failed again or arrived meanwhile",
+            group_digits(left)
+        ));
+    }
+    of_entries.map(|it| {
+        if outcome == Outcome::Done {
+            it
+        } else {
+            outcome
+        }
+    })
+}
+
+/// Ends, because it restores only records that have arrived before its start, and each once.
+async fn restore_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
+    let started = timestamp(SystemTime::now());
+    // Hashes, because there may be millions of IDs. A collision leaves a dead letter, which is reported.
+    let (hasher, mut seen) = (RandomState::new(), HashSet::new());
+    let mut last_progress = Instant::now();
+    while !tally.is_stopped {
+        let mut records = in_flight.receive(BATCH_MAX).await?;
+        let received = records.len();
+        records.retain(|it| {
+            it.approximate_arrival_timestamp.0 <= started.0
+                && seen.insert(hasher.hash_one(&it.record_id))
+        });
+        if !records.is_empty() {
+            let handles = records.iter().map(|it| it.receipt_handle.clone());
+            let handles: Vec<_> = handles.collect();
+            let failed = tally.settle(in_flight.queue, &handles).await;
+            for record in &records {
+                if failed
+                    .iter()
+                    .all(|it| it.receipt_handle != record.receipt_handle)
+                {
+                    in_flight.handles.remove(&record.record_id);
+                }
+            }
+            last_progress = Instant::now();
+        }
+        let is_idle = last_progress.elapsed() >= IDLE_MAX;
+        if received == 0 || (is_idle && received < BATCH_MAX) {
+            break;
+        }
+        if is_idle || in_flight.handles.len() >= IN_FLIGHT_MAX {
+            print_message(
+                "error: stopped, because the workers make new dead letters too fast; older ones may be left",
+            );
+            return Ok(Outcome::Partly);
+        }
+    }
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,192 @@
+//! `anabranch queue ack` and `restore`: sends receipt handles in batches, and reports those that fail.
+
+use std::io::{self, IsTerminal as _};
+
+use anabranch_client::command::{
+    Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_message,
+};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+
+use super::Target;
+use super::api::{BATCH_MAX, FailedEntry, Queue, Settlement};
+use super::record::HANDLE_MEMBER;
+
+/// The API rejects a whole call that has a longer handle.
+const HANDLE_BYTES_MAX: usize = 1_024;
+/// A record of 10 MiB as JSON, with each byte escaped.
+const LINE_BYTES_MAX: u64 = 64 << 20;
+
+/// Sends `handles`, or those of standard input if there are none.
+pub(super) async fn run(
+    target: &Target,
+    settlement: Settlement,
+    handles: &[String],
+) -> Result<Outcome, Failure> {
+    if handles.is_empty() && io::stdin().is_terminal() {
+        return Err(Failure::usage(
+            "give receipt handles as arguments or on standard input",
+        ));
+    }
+    let queue = target.find().await?;
+    let mut tally = Tally::new(settlement);
+    if handles.is_empty() {
+        settle_input(&queue, &mut tally).await?;
+    }
+    for batch in handles.chunks(BATCH_MAX) {
+        tally.settle(&queue, batch).await;
+    }
+    tally.report(&target.output)
+}
+
+async fn settle_input(queue: &Queue, tally: &mut Tally) -> io::Result<()> {
+    let mut input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
+    let (mut batch, mut line) = (Vec::new(), Vec::new());
+    loop {
+        line.clear();
+        let mut limited = (&mut input).take(LINE_BYTES_MAX);
+        let length = limited.read_until(b'\n', &mut line).await?;
+        batch.extend(handle_of(&line));
+        // A handle does not wait for the next line: its visibility timeout could end meanwhile.
+        if batch.len() == BATCH_MAX || !input.buffer().contains(&b'\n') {
+            tally.settle(queue, &std::mem::take(&mut batch)).await;
+        }
+        if tally.is_stopped {
+            print_message("error: the rest of the input is not read");
+            return Ok(());
+        }
+        if length == 0 {
+            return Ok(());
+        }
+    }
+}
+
+/// The handle of a line of JSON, or the first word. `None` for an empty line.
+fn handle_of(line: &[u8]) -> Option<String> {
+    let line = line.trim_ascii();
+    if line.starts_with(b"{")
+        && let Ok(record) = serde_json::from_slice::<Value>(line)
+        && let Some(handle) = record[HANDLE_MEMBER].as_str()
+    {
+        return Some(handle.to_owned());
+    }
+    let word = line.split(u8::is_ascii_whitespace).next()?;
+    let word = &word[..word.len().min(HANDLE_BYTES_MAX + 1)];
+    (!word.is_empty()).then(|| String::from_utf8_lossy(word).into_owned())
+}
+
+/// The results of all entries of a command.
+pub(super) struct Tally {
+    settlement: Settlement,
+    succeeded: u64,
+    failed: Vec<FailedEntry>,
+    /// After a call has failed as a whole, no further one is made.
+    pub(super) is_stopped: bool,
+}
+
+impl Tally {
+    pub(super) const fn new(settlement: Settlement) -> Self {
+        Self {
+            settlement,
+            succeeded: 0,
+            failed: Vec::new(),
+            is_stopped: false,
+        }
+    }
+
+    pub(super) const fn has_failures(&self) -> bool {
+        !self.failed.is_empty()
+    }
+
+    /// Sends up to [`BATCH_MAX`] handles. Names those that fail on standard error, and returns them.
+    pub(super) async fn settle(&mut self, queue: &Queue, handles: &[String]) -> &[FailedEntry] {
+        let before = self.failed.len();
+        let is_valid = |handle: &String| (1..=HANDLE_BYTES_MAX).contains(&handle.len());
+        let (valid, invalid): (Vec<_>, Vec<_>) = handles.iter().cloned().partition(is_valid);
+        self.fail(invalid, "ValidationException", "This is no receipt handle.");
+        if self.is_stopped {
+            self.fail(valid, "NotSent", "An earlier call has failed.");
+        } else if !valid.is_empty() {
+            match queue.settle(self.settlement, &valid).await {
+                Ok(failed) => {
+                    self.succeeded += valid.len().saturating_sub(failed.len()) as u64;
+                    self.failed.extend(failed);
+                }
+                Err(error) => {
+                    let effect = if error.is_outcome_unknown() {
+                        "The call has failed, but may have taken effect."
+                    } else {
+                        "The call has failed."
+                    };
+                    self.fail(valid, error.kind().unwrap_or("NoResponse"), effect);
+                    self.is_stopped = true;
+                    Failure::Call(error).report();
+                }
+            }
+        }
+        let failed = &self.failed[before..];
+        for entry in failed {
+            let message = entry.error_message.as_deref().unwrap_or_default();
+            let text = format!("{}: {}: {message}", entry.receipt_handle, entry.error_code);
+            print_message(&format!("error: {}", Destination::stderr().field(&text)));
+        }
+        failed
+    }
+
+    fn fail(&mut self, handles: Vec<String>, code: &str, message: &str) {
+        let entries = handles.into_iter().map(|receipt_handle| FailedEntry {
+            receipt_handle,
+            error_code: code.to_owned(),
+            error_message: Some(message.to_owned()),
+        });
+        self.failed.extend(entries);
+    }
+
+    /// Prints the totals.
+    pub(super) fn report(&self, output: &OutputArgs) -> Result<Outcome, Failure> {
+        let verb = match self.settlement {
+            Settlement::Acknowledge | Settlement::AcknowledgeDeadLetter => "acknowledged",
+            Settlement::Restore => "restored",
+        };
+        if output.output == Output::Json {
+            let failed = self.failed.iter().map(|it| {
+                json!({ HANDLE_MEMBER: it.receipt_handle, "errorCode": it.error_code, "errorMessage": it.error_message })
+            });
+            let printed =
+                print_json(&json!({ verb: self.succeeded, "failed": failed.collect::<Value>() }));
+            // A closed pipe counts as success, and must not hide failed entries.
+            if !self.has_failures() {
+                printed?;
+            }
+        }
+        let (succeeded, failed) = (self.succeeded, self.failed.len() as u64);
+        let done = format!("{} {verb}", group_digits(succeeded));
+        output.print_status(&match failed {
+            0 => done,
+            _ => format!("{done}, {} failed", group_digits(failed)),
+        });
+        Ok(match (succeeded, failed) {
+            (_, 0) => Outcome::Done,
+            (0, _) => Outcome::Failed,
+            _ => Outcome::Partly,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handle_is_read_from_each_output_format() {
+        for (line, expected) in [
+            (&b"AB+/=\r\n"[..], Some("AB+/=")),
+            (b"AB\tdata \xff\n", Some("AB")),
+            (br#"{"data":"x y","receiptHandle":"AB"}"#, Some("AB")),
+            (b"{}", Some("{}")),
+            (b" \n", None),
+        ] {
+            assert_eq!(handle_of(line).as_deref(), expected);
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Formatting of the records of a queue.
+
+use std::io::{self, Write as _};
+
+use anabranch_client::command::{Destination, Output};
+use anabranch_client::rfc3339;
+use anabranch_wire::shapes::QueueRecord;
+use serde_json::{Value, json};
+
+use crate::cli::record::data_member;
+
+/// The member that `ack` and `restore` read from a line of JSON.
+pub(super) const HANDLE_MEMBER: &str = "receiptHandle";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Style {
+    pub(super) output: Output,
+    /// Text output only.
+    pub(super) verbose: bool,
+    pub(super) with_handle: bool,
+}
+
+impl Style {
+    /// Writes the records to standard output, and flushes it.
+    pub(super) fn print(self, records: &[QueueRecord]) -> io::Result<()> {
+        let to = Destination::stdout();
+        let mut output = io::BufWriter::new(io::stdout().lock());
+        for record in records {
+            if self.output == Output::Json {
+                writeln!(output, "{}", to.text(&as_json(record).to_string()))?;
+                continue;
+            }
+            if self.with_handle {
+                write!(output, "{}\t", to.field(&record.receipt_handle))?;
+            }
+            if self.verbose {
+                write!(output, "{}\t", to.field(&heading(record)))?;
+            }
+            output.write_all(&to.data(&record.data.0))?;
+            output.write_all(b"\n")?;
+        }
+        output.flush()
+    }
+}
+
+fn heading(record: &QueueRecord) -> String {
+    format!(
+        "{}  {}  {}  {}",
+        rfc3339(record.approximate_arrival_timestamp),
+        record.record_id,
+        record.receive_count,
+        record.partition_key.as_deref().unwrap_or("-")
+    )
+}
+
+fn as_json(record: &QueueRecord) -> Value {
+    let mut object = json!({
+        HANDLE_MEMBER: record.receipt_handle,
+        "recordId": record.record_id,
+        "receiveCount": record.receive_count,
+        "arrival": rfc3339(record.approximate_arrival_timestamp),
+        "firstReceive": rfc3339(record.first_receive_timestamp),
+    });
+    if let Some(key) = &record.partition_key {
+        object["partitionKey"] = json!(key);
+    }
+    let (name, data) = data_member(&record.data.0);
+    object[name] = data;
+    object
+}

@@ -1,0 +1,64 @@
+//! Keeps the conditions of pools current while a reconcile takes long.
+
+use std::time::Instant;
+
+use anabranch_crds::condition::{
+    Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find,
+};
+use anabranch_crds::{ShardPool, Time};
+use anabranch_process::{Clock as _, SystemClock};
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::core::DeserializeGuard;
+use kube::{Resource as _, ResourceExt as _};
+use serde_json::json;
+
+use super::reconcile::PoolController;
+use super::status::with_health;
+use crate::events::condition_events;
+use crate::health::conditions::amend;
+
+impl PoolController {
+    /// Updates the conditions of all pools that follow from the health of their shards, and shows a failure of the work on them.
+    pub async fn write_health(&self) -> anyhow::Result<()> {
+        let api = self.api::<DeserializeGuard<ShardPool>>();
+        let factors = self.catalog.replication_factors();
+        let pools = api.list(&ListParams::default()).await?.items;
+        for guarded in pools {
+            let (Ok(pool), Some(report)) = (guarded.0, self.health.latest()) else {
+                continue;
+            };
+            let (name, previous) = (pool.name_any(), pool.status.clone().unwrap_or_default());
+            let shards = self.catalog.shards_in_pool(&name).into_iter();
+            let shards = shards.filter_map(|it| report.shards.get(&it.shard.uid));
+            let shards = shards.filter_map(|it| Some((it, *factors.get(&it.stream)?)));
+            let now = Time::from_millis(SystemClock.now().as_millis())?;
+            let mut conditions = with_health(&previous, &shards.collect::<Vec<_>>(), now);
+            if let Some(update) = self.failure(&name, &conditions) {
+                amend(&mut conditions, update, now);
+            }
+            if conditions == previous.conditions {
+                continue;
+            }
+            let patch = Patch::Merge(json!({
+                "metadata": { "resourceVersion": pool.resource_version() },
+                "status": { "conditions": conditions },
+            }));
+            api.patch_status(&name, &PatchParams::default(), &patch)
+                .await?;
+            for message in condition_events(&previous.conditions, &conditions) {
+                self.events.emit(&pool.object_ref(&()), message);
+            }
+        }
+        Ok(())
+    }
+
+    /// `Reconciled` for a lasting failure of the work on `pool`, unless its `conditions` name a problem already.
+    pub(super) fn failure(&self, pool: &str, conditions: &[Condition]) -> Option<ConditionUpdate> {
+        let (kind, reason) = (ConditionType::Reconciled, Reason::ReconcileFailed);
+        if find(conditions, kind).is_some_and(|it| it.status == ConditionStatus::False) {
+            return None;
+        }
+        let text = self.failures.lasting_of_pool(pool, Instant::now())?;
+        Some(ConditionUpdate::does_not_hold(kind, reason, text))
+    }
+}

@@ -1,0 +1,259 @@
+"""`anabranch queue`, and queues in `anabranch status`."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import subprocess
+import threading
+
+import pytest
+
+from api.python.queue_client import Queue, data, dead_after
+from api.python.test_command_line import ENVIRONMENT, on_terminal, start
+from harness import kinesis as k
+from harness.console import Console
+from harness.server import Server, binary
+
+ON_DEMAND = {"StreamMode": "ON_DEMAND"}
+
+
+def run(server: Server, *arguments: str, stdin: str = "", key: str | None = None) -> subprocess.CompletedProcess:
+    environment = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": f"secret-of-{key}"} if key else ENVIRONMENT
+    command = [binary(), *arguments, "--endpoint-url", server.endpoint]
+    return subprocess.run(command, input=stdin, env=environment, capture_output=True, text=True, timeout=90)
+
+
+def output(server: Server, *arguments: str, **settings) -> str:
+    done = run(server, *arguments, **settings)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def columns(text: str) -> list[list[str]]:
+    return [line.split("\t") for line in text.splitlines()]
+
+
+def status(server: Server, queue: Queue) -> dict:
+    return json.loads(output(server, "status", queue.stream, "-o", "json"))
+
+
+def wait_for_backlog(server: Server, queue: Queue, **expected: int) -> None:
+    def matches() -> bool:
+        return expected.items() <= (status(server, queue)["Queues"][0]["Backlog"] or {}).items()
+
+    k.eventually(matches, seconds=20, what=f"the backlog {expected}")
+
+
+def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
+    """For a queue that allows one receive."""
+    values = [b"job-%03d" % number for number in range(count)]
+    queue.put(*values)
+    records = queue.take(count)
+    for first in range(0, count, 10):
+        queue.set_visibility(records[first : first + 10], 0)
+    assert queue.receive() == []
+    return values
+
+
+@pytest.fixture
+def strict(make_queue, on_demand) -> Queue:
+    return make_queue(on_demand, QueueAttributes=dead_after(1))
+
+
+def test_queues_are_listed_and_completed(server, queue, stream):
+    assert re.search(rf"^{queue.name} +{queue.stream} +ACTIVE +{queue.arn}$", output(server, "queue"), re.M)
+    (listed,) = json.loads(output(server, "queue", "list", queue.stream, "-o", "json"))
+    assert (listed["name"], listed["arn"]) == (queue.name, queue.arn)
+    assert output(server, "queue", "list", stream) == ""
+    assert run(server, "queue", "list", "misspelled").returncode == 1
+    shell = {**ENVIRONMENT, "ANABRANCH_COMPLETE": "fish", "ANABRANCH_ENDPOINT": server.endpoint}
+    typed = [binary(), "--", "anabranch", "queue", "dead", queue.name[:-1]]
+    assert queue.name in subprocess.run(typed, env=shell, capture_output=True, text=True, timeout=60).stdout.split()
+
+
+def test_received_records_are_acknowledged_by_argument_and_by_either_output(server, queue):
+    queue.put(*(b"job %d" % number for number in range(27)))
+    first = columns(output(server, "queue", "receive", queue.name, "-n", "12"))
+    as_text = output(server, "queue", "receive", queue.arn, "-n", "3", "-v")
+    as_json = output(server, "queue", "receive", queue.name, "-n", "100", "-o", "json", "--codec", "cbor")
+    printed = [it[-1] for it in first + columns(as_text)] + [json.loads(it)["data"] for it in as_json.splitlines()]
+    assert len(first) == 12 and sorted(printed) == sorted(f"job {number}" for number in range(27))
+    wait_for_backlog(server, queue, Visible=0, InFlight=27)
+
+    assert run(server, "queue", "ack", queue.name, *(it[0] for it in first)).stderr == "12 acknowledged\n"
+    result = output(server, "queue", "ack", queue.name, "-o", "json", stdin=as_text + "\n" + as_json)
+    assert json.loads(result) == {"acknowledged": 15, "failed": []}
+    wait_for_backlog(server, queue, Visible=0, InFlight=0)
+
+
+def test_a_handle_is_acknowledged_before_the_input_ends(server, queue):
+    queue.put(b"job")
+    process = start(server.endpoint, "queue", "ack", queue.name)
+    process.stdin.write(queue.take(1)[0]["ReceiptHandle"].encode() + b"\n")
+    process.stdin.flush()
+    k.eventually(lambda: queue.counters(server).get("acknowledged_records/normal") == 1, seconds=20)
+    assert process.communicate(timeout=60)[1] == b"1 acknowledged\n"
+
+
+def test_failed_entries_are_named_and_change_the_exit_code(server, queue):
+    queue.put(b"job")
+    handle, long = queue.take(1)[0]["ReceiptHandle"], "x" * 2000
+    assert run(server, "queue", "ack", queue.name, handle, "--dead").returncode == 1
+    done = run(server, "queue", "ack", queue.name, "garbage", long, handle, "-o", "json")
+    result = json.loads(done.stdout)
+    assert (done.returncode, result["acknowledged"]) == (3, 1)
+    assert {it["receiptHandle"] for it in result["failed"]} == {"garbage", long}
+    assert "error: garbage: InvalidArgumentException" in done.stderr and handle not in done.stderr
+
+    missing = queue.arn.rsplit("/", 1)[0] + "/" + "0" * 32
+    done = run(server, "queue", "ack", missing, *(f"handle-{number}" for number in range(11)))
+    assert done.returncode == 1 and "handle-0: ResourceNotFoundException" in done.stderr and "handle-10: NotSent" in done.stderr
+    assert "queue missing does not exist" in run(server, "queue", "receive", "missing").stderr
+    for flags in (("receive", "-n", "0"), ("receive", "--visibility", "13h"), ("dead", "-n", "0"), ("restore", "--all", "x")):
+        assert run(server, "queue", flags[0], queue.name, *flags[1:]).returncode == 2, flags
+
+
+def test_receive_acknowledges_only_what_it_has_written(server, queue):
+    queue.put(b"job")
+    receive = ("queue", "receive", queue.name, "--ack", "--visibility", "1s", "--wait", "30s", "-n", "1")
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open("/dev/full", "wb") as full, open(writer, "wb") as closed:
+        for stdout, code in ((full, 1), (closed, 0)):
+            process = start(server.endpoint, *receive, stdout=stdout)
+            process.communicate(timeout=60)
+            assert process.returncode == code
+    assert output(server, *receive) == "job\n"
+    wait_for_backlog(server, queue, Visible=0, InFlight=0)
+
+
+def test_receive_waits_longer_than_one_request_may_take(server, queue):
+    late = threading.Timer(5, queue.put, [b"late"])
+    late.start()
+    assert output(server, "queue", "receive", queue.name, "--wait", "1m", "--timeout", "4s", "--ack") == "late\n"
+    late.join()
+
+
+def test_receive_without_a_visibility_timeout_makes_no_dead_letters(server, queue):
+    queue.put(b"job")
+    assert len(columns(output(server, "queue", "receive", queue.name, "--visibility", "0"))) == 1
+    assert queue.take(1)[0]["ReceiveCount"] == 2
+
+
+def test_a_terminal_gets_control_characters_escaped(server, queue):
+    queue.put(b"data\x1b]0;title\x07\x9b", key="key\x1b[2J\n")
+    shown = on_terminal(server.endpoint, "queue", "receive", queue.name, "-v")
+    assert shown.endswith(b"  1  key\\u001b[2J\\n\tdata\\u001b]0;title\\u0007\\x9b\n")
+
+
+def test_dead_letters_are_shown_once_stay_visible_and_can_be_settled(server, strict):
+    values = add_dead_letters(strict, 25)
+    assert len(columns(output(server, "queue", "dead", strict.name, "-n", "12"))) == 12
+    shown = columns(output(server, "queue", "dead", strict.name))
+    assert sorted(it[1].encode() for it in shown) == values
+    wait_for_backlog(server, strict, DeadLetters=25, DeadLettersInFlight=0)
+
+    output(server, "queue", "restore", strict.name, shown[0][0])
+    output(server, "queue", "ack", strict.name, "--dead", shown[1][0])
+    assert data(strict.take(1)) == [shown[0][1].encode()]
+
+    dead = start(server.endpoint, "queue", "dead", strict.name, "-o", "json")
+    restore = start(server.endpoint, "queue", "restore", strict.name, stdin=dead.stdout)
+    assert restore.communicate(timeout=60)[1] == b"23 restored\n"
+    assert dead.wait(timeout=60) == 0
+    wait_for_backlog(server, strict, Visible=23, DeadLetters=0)
+
+
+def test_dead_letters_stay_visible_after_an_interrupt_or_a_failed_output(server, strict):
+    add_dead_letters(strict, 3)
+    process = start(server.endpoint, "queue", "dead", strict.name)
+    process.stdout.readline()
+    process.send_signal(signal.SIGINT)
+    process.communicate(timeout=60)
+    with open("/dev/full", "wb") as full:
+        process = start(server.endpoint, "queue", "dead", strict.name, stdout=full)
+        process.communicate(timeout=60)
+    assert process.returncode == 1
+    assert len(strict.take(3, dead=True)) == 3
+
+
+def test_restore_all_restores_every_dead_letter(server, strict):
+    values = add_dead_letters(strict, 25)
+    assert json.loads(output(server, "queue", "restore", strict.name, "--all", "-o", "json")) == {"restored": 25, "failed": []}
+    assert data(strict.take(25)) == values
+
+
+def test_restore_all_ends_while_workers_fail_and_producers_write(server, strict):
+    add_dead_letters(strict, 25)
+    stop = threading.Event()
+
+    def fail() -> None:
+        while not stop.wait(0.02):
+            strict.receive(VisibilityTimeoutSeconds=0)
+
+    def produce() -> None:
+        # Later than the start of the command.
+        k.eventually(lambda: strict.counters(server).get("restored_records"), seconds=30)
+        while not stop.wait(0.2):
+            strict.put(b"new")
+
+    threads = [threading.Thread(target=it) for it in (fail, produce)]
+    for thread in threads:
+        thread.start()
+    try:
+        done = run(server, "queue", "restore", strict.name, "--all")
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+    assert done.returncode == 0 and done.stderr.startswith("25 restored\n") and "left, which failed again" in done.stderr
+    wait_for_backlog(server, strict, DeadLettersInFlight=0)
+
+
+def test_the_status_shows_the_backlog_and_the_dead_letters(server, strict):
+    add_dead_letters(strict, 2)
+    strict.put(*[b"job"] * 5)
+    strict.take(1, Limit=1, VisibilityTimeoutSeconds=600)
+    wait_for_backlog(server, strict, Visible=4, InFlight=1, DeadLetters=2)
+    assert re.search(rf"^{strict.name} +{strict.stream} +4 +1 +2 +\d+ s +ACTIVE$", output(server, "status"), re.M)
+    assert f"warning: Queue {strict.name} has 2 dead letters." in output(server, "status", strict.stream)
+
+    strict.acknowledge(strict.take(2, dead=True), dead=True)
+    wait_for_backlog(server, strict, DeadLetters=0)
+    details = status(server, strict)
+    assert details["Problems"] == []
+    assert details["Health"]["Text"].endswith(f"Queue {strict.name} has 5 unacknowledged records.")
+
+
+def test_a_key_sees_only_the_queues_that_it_may_describe(tmp_path):
+    allow = {"admin": ["*"], "viewer": ["kinesis:Describe*"], "producer": ["kinesis:DescribeStreamSummary"]}
+    keys = [
+        {"accessKeyId": name, "secretAccessKey": f"secret-of-{name}", "allow": [{"actions": actions, "streams": ["*"]}]}
+        for name, actions in allow.items()
+    ]
+    (tmp_path / "keys.yaml").write_text(json.dumps(keys))
+    with Server("--credentials", str(tmp_path / "keys.yaml"), anonymous=False) as server:
+        kinesis = k.client(server, access_key="admin", secret_key="secret-of-admin")
+        kinesis.create_stream(StreamName="orders", StreamModeDetails=ON_DEMAND)
+        k.wait_active(kinesis, "orders")
+        queue = Queue.create(kinesis, "orders", QueueAttributes=dead_after(1))
+        add_dead_letters(queue, 1)
+        for key, allowed in (("admin", [3]), ("viewer", [0]), ("producer", [])):
+            details = json.loads(output(server, "status", "orders", "-o", "json", key=key))
+            assert [len(it["Allowed"]) for it in details["Queues"]] == allowed
+            assert (queue.name in output(server, "status", key=key)) == bool(allowed)
+        assert "give its ARN" in run(server, "queue", "dead", queue.name, key="viewer").stderr
+
+
+def test_a_read_only_console_shows_queues_but_does_not_receive():
+    with Server("--console", "read-only") as server:
+        kinesis, console = k.client(server), Console(server)
+        kinesis.create_stream(StreamName="orders", StreamModeDetails=ON_DEMAND)
+        k.wait_active(kinesis, "orders")
+        queue = Queue.create(kinesis, "orders")
+        assert console.call("DescribeStreamStatus", StreamName="orders")["Queues"][0]["QueueARN"] == queue.arn
+        _, error = console.request("POST", "ReceiveDeadLetterQueueRecords", {"QueueARN": queue.arn})
+        assert error["__type"] == "AccessDeniedException"

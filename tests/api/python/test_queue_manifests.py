@@ -1,0 +1,48 @@
+"""`kind: Queue` in the manifests of a single server."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import subprocess
+from pathlib import Path
+
+from harness import kinesis as k
+from harness.server import Server
+
+ARN = f"arn:aws:kinesis:us-east-1:000000000000:queue/{hashlib.md5(b'work').hexdigest()}"
+
+
+def write(file: Path, **queue: object) -> None:
+    objects = [("Queue", "work", {"stream": "orders", **queue}), ("DataStream", "orders", {"streamName": "Orders"})]
+    documents = [
+        {"apiVersion": "anabranch.dev/v1alpha1", "kind": it[0], "metadata": {"name": it[1]}, "spec": it[2]} for it in objects
+    ]
+    file.write_text("\n---\n".join(map(json.dumps, documents)))
+
+
+def test_a_queue_follows_its_manifest_and_keeps_its_records(tmp_path):
+    file = tmp_path / "queue.yaml"
+    write(file, tags={"team": "shop"})
+    with Server("--manifests", str(file), data_dir=tmp_path / "data") as server:
+        kinesis = k.client(server)
+
+        def described() -> dict:
+            return kinesis.describe_queue(QueueARN=ARN)["QueueDescription"]
+
+        k.eventually(lambda: described()["QueueStatus"] == "ACTIVE", what="the queue is open")
+        assert kinesis.list_tags_for_resource(ResourceARN=ARN)["Tags"] == [{"Key": "team", "Value": "shop"}]
+        kinesis.put_record(StreamName="Orders", PartitionKey="a", Data=b"waiting")
+
+        write(file, visibilityTimeout="2m", deadLetters={"maxReceiveCount": 2})
+        kinesis = k.client(server.restart())
+        dead_letters = {"TargetType": "BUILT_IN", "MaxReceiveCount": 2}
+        assert described()["QueueAttributes"] == {"VisibilityTimeoutSeconds": 120, "DeadLetterConfiguration": dead_letters}
+        assert kinesis.list_tags_for_resource(ResourceARN=ARN)["Tags"] == []
+        assert [it["Data"] for it in kinesis.receive_queue_records(QueueARN=ARN)["QueueRecords"]] == [b"waiting"]
+
+        assert server.stop() == 0
+        write(file, startingPosition={"type": "TrimHorizon"})
+        refused = subprocess.run(server.command(), capture_output=True, text=True, timeout=30)
+        assert refused.returncode != 0
+        assert "spec.startingPosition is immutable, and the queue has the type Latest" in refused.stderr

@@ -1,0 +1,126 @@
+"""Queues through kills, wrong clocks and retention."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from botocore.exceptions import BotoCoreError
+
+from api.python.queue_client import Queue, data, dead_after
+from harness import kinesis as k
+from harness.clock import Clock, needs_faketime
+from harness.console import Console
+from harness.nightly import rounds
+from harness.server import Server
+
+HOUR = {"VisibilityTimeoutSeconds": 3600}
+
+
+def create(server: Server, **settings) -> Queue:
+    kinesis = k.client(server)
+    kinesis.create_stream(StreamName="jobs", StreamModeDetails={"StreamMode": "ON_DEMAND"})
+    k.wait_active(kinesis, "jobs")
+    return Queue.create(kinesis, "jobs", **settings)
+
+
+def backlog(server: Server, *names: str) -> list[int]:
+    [queue] = Console(server).call("DescribeStreamStatus", StreamName="jobs")["Queues"]
+    return [queue["Backlog"][name] for name in names]
+
+
+def with_clock(server: Server) -> Clock:
+    clock = Clock(server.scratch / "clock")
+    server.env = clock.environment()
+    server.extra_args += ["--retention-interval", "200ms", "--trust-clock"]
+    server.start()
+    return clock
+
+
+def test_a_kill_keeps_acknowledgements_flights_and_dead_letters(server):
+    queue = create(server.start(), QueueAttributes=dead_after(1))
+    queue.put(b"dead")
+    queue.take(1, VisibilityTimeoutSeconds=0)
+    queue.put(b"done", b"flying")
+    done, flying = sorted(queue.take(2, **HOUR), key=lambda it: it["Data"])
+    assert queue.acknowledge([done]) == (1, [])
+    queue.put(b"new")
+    server.kill()
+    server.start()
+    assert backlog(server, "Visible", "InFlight", "DeadLetters") == [1, 1, 1]
+    assert data(queue.take(1, **HOUR)) == [b"new"]
+    assert queue.receive() == []
+    assert data(queue.take(1, dead=True)) == [b"dead"]
+    assert queue.set_visibility([flying], 60) == (1, [])
+
+
+def test_kills_under_load_lose_no_record_and_deliver_no_acknowledged_one(server, chance):
+    queue = create(server.start(), QueueAttributes={"VisibilityTimeoutSeconds": 2, "DeadLetterConfiguration": {"TargetType": "NONE"}})
+    sent, received, acknowledged_at, late, stop = set(), set(), {}, [], threading.Event()
+
+    def work():
+        while not stop.wait(0.001):
+            with contextlib.suppress(BotoCoreError):
+                began = time.monotonic()
+                records = queue.receive()
+                received.update(data(records))
+                late.extend(it for it in data(records) if acknowledged_at.get(it, began) < began)
+                if records:
+                    assert queue.acknowledge(records) == (len(records), [])
+                    acknowledged_at.update(dict.fromkeys(data(records), time.monotonic()))
+
+    with ThreadPoolExecutor(4) as threads:
+        workers = [threads.submit(work) for _ in range(4)]
+        try:
+            for _ in range(rounds(4, nightly=40)):
+                values = [b"%d" % (len(sent) + number) for number in range(500)]
+                queue.put(*values)
+                sent.update(values)
+                time.sleep(chance.uniform(0, 0.1))
+                server.kill()
+                server.start()
+            k.eventually(lambda: backlog(server, "Visible", "InFlight") == [0, 0], seconds=60, what="an empty queue")
+        finally:
+            stop.set()
+    for worker in workers:
+        worker.result()
+    assert (received, late) == (sent, [])
+
+
+@needs_faketime
+def test_a_record_returns_although_the_clock_goes_back(server):
+    clock = with_clock(server)
+    queue = create(server)
+    queue.put(b"a")
+    queue.take(1, VisibilityTimeoutSeconds=2)
+    clock.set("-3h")
+    assert [it["ReceiveCount"] for it in queue.take(1, VisibilityTimeoutSeconds=2)] == [2]
+    server.kill()
+    clock.set("-9h")
+    server.start()
+    assert [it["ReceiveCount"] for it in queue.take(1)] == [3]
+
+
+@needs_faketime
+def test_expired_records_leave_the_state_and_are_counted(server):
+    clock = with_clock(server)
+    queue = create(server, QueueAttributes=dead_after(1))
+    queue.put(*[b"old"] * 30, key="one shard")
+    queue.take(10, VisibilityTimeoutSeconds=0, Limit=10)
+    queue.take(10, **HOUR)
+    server.stop()
+    clock.set("+23h")
+    server.start()
+    queue.put(b"young", key="one shard")
+    assert backlog(server, "Visible", "DeadLetters", "Expired") == [21, 10, 0]
+    assert 23 * 3600 <= backlog(server, "OldestSeconds")[0] < 24 * 3600
+    server.stop()
+    clock.set("+25h")
+    server.start()
+    k.eventually(lambda: [it["Data"] for shard in k.read_stream(queue.kinesis, "jobs").values() for it in shard] == [b"young"])
+    [young] = queue.take(1)
+    assert (young["Data"], queue.acknowledge([young])) == (b"young", (1, []))
+    assert queue.receive(dead=True) == []
+    assert backlog(server, "Visible", "DeadLetters", "Expired", "StateBytes") == [0, 0, 30, 0]

@@ -1,0 +1,19 @@
+"""A queue delivers records that have left the volume."""
+
+from __future__ import annotations
+
+from api.python.queue_client import Queue, data
+from harness import kinesis as k
+from tiering.tiered import STREAM
+
+
+def test_new_and_returned_records_come_from_the_bucket(tiered):
+    tiered.start()
+    tiered.kinesis.update_stream_mode(StreamARN=k.stream_arn(STREAM), StreamModeDetails={"StreamMode": "ON_DEMAND"})
+    queue = Queue.create(tiered.kinesis, STREAM)
+    tiered.put(20, size=100)
+    queue.take(10, VisibilityTimeoutSeconds=0)
+    tiered.offload(at_least=20 * 100)
+    tiered.server.restart()
+    tiered.put(5)
+    assert data(queue.take(25)) == sorted(tiered.written)

@@ -107,7 +107,7 @@ def test_bench_has_the_exit_code_of_the_generator():
 
 @pytest.mark.parametrize(("flags", "records"), [(["--rounds=2"], 1000), (["--rounds=1", "--no-acknowledge"], 500)])
 def test_bench_receives_each_record_of_a_queue_once_and_deletes_it(flags: list[str], records: int) -> None:
-    with Server("--no-limits") as server:
+    with Server() as server:
         load = ["--workers=3", "--shards=3", "--backlog=500", "--record-size=10", "--warmup=0s", "--duration=1m", *flags]
         done = run(binary(), "bench", "queue", *load, "--output=json", ANABRANCH_ENDPOINT=server.endpoint)
         assert done.returncode == 0, done.stdout + done.stderr

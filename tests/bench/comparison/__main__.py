@@ -13,13 +13,14 @@ import sys
 import tempfile
 from pathlib import Path
 
-from comparison import many_shards, peers, plot, selection, workloads
+from comparison import many_shards, peers, plot, queues, selection, workloads
 from comparison.generator import bench
 from comparison.report import markdown
 
 #: The row with four shards, which all servers have.
 BASIC = "basic"
-ROWS = (BASIC, *many_shards.ROWS)
+ROWS = (BASIC, *many_shards.ROWS, *queues.ROWS)
+SYSTEMS = tuple(dict.fromkeys((*peers.ALL, *queues.PEERS)))
 
 
 def main() -> int:
@@ -48,7 +49,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tests/bench/run", description=__doc__)
     parser.add_argument("--root", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--full", action="store_true", help="longer runs, more data, every workload against every peer")
-    selection.add_flags(parser, (peer.name for peer in peers.ALL), ROWS)
+    selection.add_flags(parser, (peer.name for peer in SYSTEMS), ROWS)
     parser.add_argument("--out", type=Path, help="where the report goes (default: target/bench)")
     arguments = parser.parse_args()
     if unknown := [word for word in arguments.only if word not in ROWS and not named([word])]:
@@ -64,13 +65,15 @@ def measure(arguments: argparse.Namespace, scale: workloads.Scale, scratch: Path
         "title": "Single server",
         "servers": {},
     }
-    chosen = named(arguments.only) or list(peers.ALL)
+    chosen = named(arguments.only) or list(SYSTEMS)
     rows = [row for row in ROWS if row in arguments.only] or list(ROWS)
     results["manyShards"] = many_shards.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "shards")
+    if BASIC in rows or "queues" in rows:
+        results["disk"] = workloads.attempt("the disk", lambda: disk(scratch))
+    results["queues"] = queues.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "queues")
     if BASIC not in rows:
         return results
-    results["disk"] = workloads.attempt("the disk", lambda: disk(scratch))
-    for number, peer in enumerate(chosen):
+    for number, peer in enumerate(it for it in chosen if it in peers.ALL):
         folder = scratch / f"server-{number}"
         # Those far behind are run against the whole list only when there is time for it.
         brief = not arguments.full and peer in peers.OTHERS
@@ -97,7 +100,7 @@ def one(peer: peers.Peer, folder: Path, scale: workloads.Scale, brief: bool) -> 
 
 def named(words: list[str]) -> list[peers.Peer]:
     """The beginning of a name is enough."""
-    return [peer for peer in peers.ALL if any(peer.name.startswith(word) for word in words)]
+    return [peer for peer in SYSTEMS if any(peer.name.startswith(word) for word in words)]
 
 
 def disk(folder: Path) -> dict:

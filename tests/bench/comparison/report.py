@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from comparison import aims, many_shards, peers
+from comparison import aims, many_shards, peers, queue_aims, queues
 
 WORKLOADS = (
     ("put-records", "PutRecords 500 × 1 KiB, 4 producers", "recordsPerSecond", "records/s"),
@@ -21,6 +21,7 @@ WORKLOADS = (
 def markdown(results: dict) -> str:
     tables = (aims_table, servers_table, latency_table, costs_table, notes) if results["servers"] else ()
     parts = [heading(results), many_shards.markdown(results["manyShards"]), *(make(results) for make in tables)]
+    parts.append(queues_tables(results))
     return "\n\n".join(part for part in parts if part) + "\n"
 
 
@@ -54,8 +55,24 @@ def servers_table(results: dict) -> str:
     return "## Every server\n\nIn parentheses: how many times as much Anabranch does.\n\n" + table(header, body)
 
 
+def queues_tables(results: dict) -> str:
+    judged = [[row.work, row.aim, row.measured, row.verdict()] for row in queue_aims.rows(results)]
+    measured = [
+        [f"{name} ({promise(name)})", workers, *queue_aims.figures(found[workers])]
+        for name, found in results["queues"].get("queues", {}).items()
+        for workers in sorted(found, key=int)
+    ]
+    measured += [
+        [f"anabranch, {shards} shards", "32", *queue_aims.figures(found)]
+        for shards, found in results["queues"].get("queue-shards", {}).items()
+    ]
+    bodies = ((["work", "aim", "measured", ""], judged), (queue_aims.COLUMNS, measured))
+    tables = [table(header, body) for header, body in bodies if body]
+    return "\n\n".join(["## Queues", *tables]) if tables else ""
+
+
 def promise(name: str) -> str:
-    return next((peer.promise for peer in peers.ALL if peer.name == name), "")
+    return next((peer.promise for peer in (*peers.ALL, *queues.PEERS) if peer.name == name), "")
 
 
 def cell(result: dict | None, member: str, unit: str, ours: float | None) -> str:

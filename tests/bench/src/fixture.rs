@@ -1,4 +1,4 @@
-//! Creates the stream of a run and deletes it at the end.
+//! Creates the stream of a run, fills it, and deletes it at the end.
 
 use std::time::Duration;
 
@@ -8,9 +8,58 @@ use anabranch_wire::Action;
 use anabranch_wire::shapes::{CreateStreamInput, DeleteStreamInput};
 
 use super::RunArgs;
+use crate::calls::Calls;
+use crate::put::Writes;
+use crate::request::Target;
+use crate::window::Window;
 
 /// The maximum time to wait until a stream is ACTIVE.
 pub(crate) const ACTIVE_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Records per `PutRecords` call when filling the stream.
+const FILL_BATCH_RECORDS: u64 = 500;
+
+/// Writes the records that a workload reads.
+pub(crate) struct Filler<'a> {
+    writes: Writes<'a>,
+    target: &'a Target,
+    calls: Vec<Calls>,
+}
+
+impl<'a> Filler<'a> {
+    pub(crate) fn new(run: &'a RunArgs, target: &'a Target) -> Self {
+        let writes = Writes {
+            run,
+            stream: run.stream_name(),
+            producers: 4,
+            batch: Some(FILL_BATCH_RECORDS),
+            rate: None,
+            has_sdk_headers: true,
+        };
+        let calls = writes.prepare(target.codec);
+        Self {
+            writes,
+            target,
+            calls,
+        }
+    }
+
+    /// Puts whole batches with at least this many records. Returns the number of records.
+    pub(crate) fn put(&self, records: u64) -> Result<u64, Failure> {
+        let calls = records.div_ceil(FILL_BATCH_RECORDS);
+        let window = Window::of_requests(calls, Duration::from_mins(10));
+        let written = self
+            .writes
+            .measure(self.target, &self.calls, &window)?
+            .tally;
+        match written.errors.first_key_value() {
+            None => Ok(written.records),
+            Some((kind, count)) => Err(Failure::Other(anyhow::anyhow!(
+                "cannot fill the stream: {count} × {kind}"
+            ))),
+        }
+    }
+}
 
 /// Creates the stream of a run. With `--stream`, it may already exist.
 pub(crate) fn create_stream(args: &RunArgs) -> Result<(), Failure> {

@@ -13,9 +13,8 @@ use clap::Args;
 use serde_json::json;
 
 use super::RunArgs;
-use crate::fixture::{create_stream, delete_stream};
+use crate::fixture::{Filler, create_stream, delete_stream};
 use crate::http1::Connection;
-use crate::put::Writes;
 use crate::report::Report;
 use crate::request::Target;
 use crate::response::{error_type, next_iterator, record_count};
@@ -23,9 +22,6 @@ use crate::window::{ERROR_BACKOFF, Tally, Window, run_workers};
 
 /// The maximum `Limit` of `GetRecords`.
 const GET_RECORDS_LIMIT: i32 = 10_000;
-
-/// Records per `PutRecords` call when filling the stream.
-const FILL_BATCH_RECORDS: u64 = 500;
 
 /// Consecutive empty responses that count as the end of a shard.
 const EMPTY_RESPONSES_MAX: u32 = 3;
@@ -78,7 +74,8 @@ pub(crate) fn run(args: &GetRecordsArgs) -> Result<Outcome, Failure> {
     let target = args.run.target()?;
     create_stream(&args.run)?;
     if args.fill > 0 {
-        fill(args, &target)?;
+        let records = args.fill.div_ceil(args.run.record_size.max(1));
+        Filler::new(&args.run, &target).put(records)?;
     }
     let shards = shards(&args.run.client.connect()?, &args.run.stream_name())?;
     let window = match args.rounds {
@@ -121,31 +118,6 @@ pub(crate) fn run(args: &GetRecordsArgs) -> Result<Outcome, Failure> {
         measured: measured?,
         consumers: None,
     })
-}
-
-/// Writes the records to read.
-fn fill(args: &GetRecordsArgs, target: &Target) -> Result<(), Failure> {
-    let stream = args.run.stream_name();
-    let writes = Writes {
-        run: &args.run,
-        stream,
-        producers: 4,
-        batch: Some(FILL_BATCH_RECORDS),
-        rate: None,
-        has_sdk_headers: true,
-    };
-    let calls = args
-        .fill
-        .div_ceil(FILL_BATCH_RECORDS * args.run.record_size.max(1));
-    let prepared = writes.prepare(target.codec);
-    let window = Window::of_requests(calls, Duration::from_mins(10));
-    let written = writes.measure(target, &prepared, &window)?.tally;
-    match written.errors.first_key_value() {
-        None => Ok(()),
-        Some((kind, count)) => Err(Failure::Other(anyhow::anyhow!(
-            "cannot fill the stream: {count} × {kind}"
-        ))),
-    }
 }
 
 fn shards(kinesis: &Kinesis, stream: &str) -> Result<Vec<String>, Failure> {

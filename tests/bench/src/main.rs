@@ -19,6 +19,7 @@ mod idle;
 mod payload;
 mod process;
 mod put;
+mod queue;
 mod record_queue;
 mod report;
 mod request;
@@ -59,6 +60,7 @@ Examples:
   anabranch-bench put-records --consumers poll         with a consumer for each shard, and their lag
   anabranch-bench get-records --fill 256MiB            4 consumers read 256 MiB repeatedly
   anabranch-bench subscribe --consumers 20             latency from put to delivery with enhanced fan-out
+  anabranch-bench queue --workers 32                   receive and acknowledge the records of a queue
   anabranch-bench update-item --clients 32             conditional updates of lease tables
   anabranch-bench disk --dir /var/lib/anabranch        performance of the disk itself
   anabranch-bench put-records --endpoint-url http://127.0.0.1:4566 --output json";
@@ -69,6 +71,7 @@ enum Workload {
     PutRecord(put::PutRecordArgs),
     GetRecords(get_records::GetRecordsArgs),
     Subscribe(subscribe::SubscribeArgs),
+    Queue(queue::QueueArgs),
     UpdateItem(update_item::UpdateItemArgs),
     Idle(idle::IdleArgs),
     Disk(disk::DiskArgs),
@@ -156,6 +159,7 @@ fn main() -> ExitCode {
         Workload::PutRecord(args) => put::put_record(&args),
         Workload::GetRecords(args) => get_records::run(&args),
         Workload::Subscribe(args) => subscribe::run(&args),
+        Workload::Queue(args) => queue::run(&args),
         Workload::UpdateItem(args) => update_item::run(&args),
         Workload::Idle(args) => idle::run(&args),
         Workload::Disk(args) => disk::run(&args),

@@ -15,7 +15,7 @@ pub(crate) struct Usage {
 
 impl Usage {
     /// Reads the usage of process `pid`. `None` if that fails.
-    fn of(pid: u32) -> Option<Self> {
+    pub(crate) fn of(pid: u32) -> Option<Self> {
         let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
         Some(Self {
             cpu_seconds: cpu_seconds(&read("stat")?)?,
@@ -25,6 +25,13 @@ impl Usage {
                 .and_then(|text| field(&text, "write_bytes:"))
                 .unwrap_or(0),
         })
+    }
+
+    /// Adds the usage of a later period. Memory is the later value.
+    pub(crate) fn add(&mut self, later: Self) {
+        self.cpu_seconds += later.cpu_seconds;
+        self.resident_bytes = later.resident_bytes;
+        self.written_bytes += later.written_bytes;
     }
 
     /// The usage since `before`. Memory is the current value.

@@ -52,6 +52,9 @@ impl Report {
         if let Value::Object(more) = more {
             map.extend(more);
         }
+        for (name, latencies) in &tally.steps {
+            map.insert(format!("{name}LatencyMs"), latency_json(latencies));
+        }
         if let Some(read) = &self.consumers {
             let consumers = json!({
                 "recordsPerSecond": round(per(read.records, *seconds)),
@@ -100,6 +103,9 @@ impl Report {
             format!("{:.1} MB/s", per(tally.bytes, *seconds) / 1e6),
         );
         row("latency", latency_text(&tally.latencies));
+        for (name, latencies) in &tally.steps {
+            row(name, latency_text(latencies));
+        }
         row("generator", usage_text(*client, *seconds, tally.bytes));
         if let Some(server) = server {
             row("server", usage_text(*server, *seconds, tally.bytes));

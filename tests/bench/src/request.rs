@@ -25,8 +25,10 @@ pub(crate) struct Target {
 /// An encoded request.
 #[derive(Debug)]
 pub(crate) struct Prepared {
-    /// The header `X-Amz-Target`.
-    api_target: String,
+    /// The header `X-Amz-Target`. The Query protocol has none.
+    api_target: Option<String>,
+    /// `None` for that of the codec.
+    content_type: Option<&'static str>,
     body: Bytes,
     head: Vec<u8>,
     signed: Option<Instant>,
@@ -41,9 +43,26 @@ impl Prepared {
         Self::with_target(format!("DynamoDB_20120810.{operation}"), body)
     }
 
+    pub(crate) fn of_sqs(operation: &str, body: Bytes) -> Self {
+        Self {
+            content_type: Some("application/x-amz-json-1.0"),
+            ..Self::with_target(format!("AmazonSQS.{operation}"), body)
+        }
+    }
+
+    /// A request of AWS's Query protocol, whose body names the operation.
+    pub(crate) fn of_form(body: Bytes) -> Self {
+        Self {
+            api_target: None,
+            content_type: Some("application/x-www-form-urlencoded"),
+            ..Self::with_target(String::new(), body)
+        }
+    }
+
     fn with_target(api_target: String, body: Bytes) -> Self {
         Self {
-            api_target,
+            api_target: Some(api_target),
+            content_type: None,
             body,
             head: Vec::new(),
             signed: None,
@@ -56,7 +75,8 @@ impl Prepared {
             .signed
             .is_none_or(|signed| signed.elapsed() > SIGNATURE_AGE_MAX)
         {
-            self.head = target.signed_head(&self.api_target, &self.body);
+            self.head =
+                target.signed_head(self.api_target.as_deref(), self.content_type, &self.body);
             self.signed = Some(Instant::now());
         }
         (&self.head, &self.body)
@@ -74,10 +94,15 @@ fn kinesis_target(action: Action) -> String {
 impl Target {
     /// Creates the signed headers of a request to Kinesis.
     pub(crate) fn head(&self, action: Action, body: &[u8]) -> Vec<u8> {
-        self.signed_head(&kinesis_target(action), body)
+        self.signed_head(Some(&kinesis_target(action)), None, body)
     }
 
-    fn signed_head(&self, api_target: &str, body: &[u8]) -> Vec<u8> {
+    fn signed_head(
+        &self,
+        api_target: Option<&str>,
+        content_type: Option<&'static str>,
+        body: &[u8],
+    ) -> Vec<u8> {
         let value = |text: &str| {
             HeaderValue::from_str(text).expect("action and host names have no control characters")
         };
@@ -85,10 +110,12 @@ impl Target {
         headers.insert(header::HOST, value(&self.endpoint.authority()));
         headers.insert(
             header::CONTENT_TYPE,
-            HeaderValue::from_static(self.codec.content_type()),
+            HeaderValue::from_static(content_type.unwrap_or(self.codec.content_type())),
         );
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(body.len()));
-        headers.insert("x-amz-target", value(api_target));
+        if let Some(api_target) = api_target {
+            headers.insert("x-amz-target", value(api_target));
+        }
         self.signer
             .sign(
                 &Method::POST,

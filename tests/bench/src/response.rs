@@ -31,11 +31,8 @@ pub(crate) fn failed_record_count(codec: Codec, body: &[u8]) -> Option<u64> {
 
 /// The error codes of all refused records.
 pub(crate) fn error_codes(codec: Codec, body: &[u8]) -> Vec<String> {
-    let name = name_bytes(codec, "ErrorCode");
-    memmem::find_iter(body, &name)
-        .filter_map(|at| text_at(codec, &body[at + name.len()..]))
-        .map(str::to_owned)
-        .collect()
+    let found = texts(codec, body, "ErrorCode");
+    found.into_iter().map(str::to_owned).collect()
 }
 
 /// The number of records in a `GetRecords` response, with `record_bytes` of data each.
@@ -100,6 +97,14 @@ pub(crate) fn next_iterator(codec: Codec, body: &[u8]) -> Option<&str> {
 pub(crate) fn error_type(codec: Codec, body: &[u8]) -> Option<&str> {
     let kind = text_at(codec, after_name(codec, body, "__type")?)?;
     Some(kind.rsplit('#').next().unwrap_or(kind))
+}
+
+/// The text of each member with this name.
+pub(crate) fn texts<'a>(codec: Codec, body: &'a [u8], name: &str) -> Vec<&'a str> {
+    let name = name_bytes(codec, name);
+    memmem::find_iter(body, &name)
+        .filter_map(|at| text_at(codec, &body[at + name.len()..]))
+        .collect()
 }
 
 /// The bytes after the name of a member, and in JSON after the colon.

@@ -88,6 +88,8 @@ impl Window {
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     pub latencies: Histogram,
+    /// By name, the latencies of the calls that a request of the workload consists of, if there are several.
+    pub steps: BTreeMap<&'static str, Histogram>,
     pub requests: u64,
     pub records: u64,
     /// Records that the server did not accept.
@@ -121,6 +123,11 @@ impl Tally {
         self.last = Some(self.last.map_or(ended, |last| last.max(ended)));
     }
 
+    /// Counts the latency of one of the `steps`.
+    pub(crate) fn step(&mut self, name: &'static str, latency: Duration) {
+        self.steps.entry(name).or_default().record(nanos(latency));
+    }
+
     /// Counts errors of one type.
     pub(crate) fn error(&mut self, kind: &str, count: u64) {
         *self.errors.entry(kind.to_owned()).or_default() += count;
@@ -133,6 +140,9 @@ impl Tally {
 
     fn merge(&mut self, other: &Self) {
         self.latencies.merge(&other.latencies);
+        for (name, latencies) in &other.steps {
+            self.steps.entry(name).or_default().merge(latencies);
+        }
         self.requests += other.requests;
         self.records += other.records;
         self.rejected += other.rejected;

@@ -1,0 +1,77 @@
+"""Queues beside SQS servers: the measurements. `queue_aims.py` judges them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from comparison import sqs_peers, workloads
+from comparison.generator import bench
+from comparison.peers import ANABRANCH, Peer
+from comparison.processes import Process
+from comparison.sqs_peers import ElasticMq, SqsPeer
+
+PEERS = (ANABRANCH, *sqs_peers.ALL)
+ROWS = ("queues", "queue-shards", "queue-memory")
+#: The busiest first, so that the compilers of Java and Node.js have done their work before the run with one worker.
+WORKERS = (32, 256, 1)
+SHARDS = (4, 400)
+#: Below the limit of 120,000 records in flight for a queue.
+IN_FLIGHT = 100_000
+#: Of a new JVM, before its first measurement.
+JVM_WARMUP_SECONDS = 10
+SECONDS_MAX = 240
+
+
+def measure(peers: list[Peer], rows: list[str], counts: list[int] | None, seconds: int, scratch: Path) -> dict:
+    """By row. In `queues`, by system and number of workers."""
+    found: dict = {}
+    if "queues" in rows:
+        found["queues"] = {peer.name: by_workers(peer, seconds, scratch) for peer in PEERS if peer in peers}
+    if ANABRANCH not in peers:
+        return found
+    if "queue-shards" in rows:
+        flags = ("--duration", f"{seconds}s", "--warmup", "1s", "--shards")
+        found["queue-shards"] = {str(shards): ours(scratch, *flags, str(shards)) for shards in counts or SHARDS}
+    if "queue-memory" in rows:
+        flags = ("--duration", "2m", "--warmup", "1s", "--rounds", "1", "--backlog", str(IN_FLIGHT))
+        found["queue-memory"] = {"inFlight": ours(scratch, *flags, "--no-acknowledge"), "acknowledged": ours(scratch, *flags)}
+    return found
+
+
+def by_workers(peer: Peer, seconds: int, scratch: Path) -> dict:
+    """One server process for all numbers of workers, each with a new queue."""
+    protocol = peer.protocol if isinstance(peer, SqsPeer) else "kinesis"
+
+    def run(server: Process) -> dict:
+        found = {}
+        for workers in WORKERS:
+            warmup = JVM_WARMUP_SECONDS if isinstance(peer, ElasticMq) and not found else 1
+            flags = ("--protocol", protocol, "--workers", str(workers), "--duration", f"{seconds}s", "--warmup", f"{warmup}s")
+            found[str(workers)] = workloads.attempt(f"{peer.name}: queue, {workers} workers", partial(queue, flags, server))
+        return found
+
+    try:
+        return on_new_server(peer, scratch, run)
+    except (RuntimeError, OSError) as error:
+        print(f"bench: {peer.name} does not run here: {error}", file=sys.stderr)
+        return {str(workers): {"failed": f"it does not run here: {error}"} for workers in WORKERS}
+
+
+def ours(scratch: Path, *flags: str) -> dict:
+    run = partial(on_new_server, ANABRANCH, scratch, partial(queue, flags))
+    return workloads.attempt(f"{ANABRANCH.name}: queue {' '.join(flags)}", run)
+
+
+def queue(flags: tuple[str, ...], server: Process) -> dict:
+    return bench("queue", *flags, server=server, seconds_max=SECONDS_MAX)
+
+
+def on_new_server(peer: Peer, scratch: Path, run: Callable[[Process], dict]) -> dict:
+    try:
+        with peer.start(scratch) as server:
+            return run(server)
+    finally:
+        workloads.clear(scratch)

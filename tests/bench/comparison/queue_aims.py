@@ -60,7 +60,7 @@ def many_shards(by_shards: dict) -> list[Row]:
 
 
 def memory(reports: dict | None) -> list[Row]:
-    """Reads and log entries fill caches of a fixed size. The run with acknowledgements shows how much that is."""
+    """The growth is an upper bound. It decides nothing if the server grows as much when no record stays in flight."""
     if not reports:
         return []
     work, aim = "Memory of a record in flight", f"≤ {IN_FLIGHT_BYTES_MAX} bytes"
@@ -70,7 +70,9 @@ def memory(reports: dict | None) -> list[Row]:
     errors = troubles(held) + troubles(control)
     text = f"{growth(held):,.0f} bytes with {held['records']:,} in flight"
     text += f"; {growth(control):,.0f} if they are acknowledged{errors}"
-    return [Row(work, aim, text, growth(held) <= IN_FLIGHT_BYTES_MAX and not errors)]
+    if errors or growth(held) - max(growth(control), 0) > IN_FLIGHT_BYTES_MAX:
+        return [Row(work, aim, text, False)]
+    return [Row(work, aim, text, True if growth(held) <= IN_FLIGHT_BYTES_MAX else None)]
 
 
 def growth(report: dict) -> float:

@@ -31,7 +31,13 @@ pub(crate) async fn read_log(log: &dyn StateLog) -> Result<StoredState, StateErr
         let mut appended = None;
         for record in batch.records() {
             let record = record.map_err(ReadError::from)?;
+            if record.ordinal != state.next_ordinal {
+                // The log was trimmed since the last read. The skipped records may have deleted keys, and no value from before
+                // them is needed.
+                (state, appended) = (StoredState::default(), None);
+            }
             let bytes = record.data.len() as u64;
+            state.next_ordinal = record.ordinal + 1;
             latest_arrival = latest_arrival.max(record.arrival);
             match Stored::decode(record.data) {
                 Ok(Stored::Change(Change { key, value: None })) => {
@@ -64,6 +70,9 @@ pub(crate) async fn read_log(log: &dyn StateLog) -> Result<StoredState, StateErr
         }
         if let Some((first, arrival, total)) = appended {
             state.index.appended(first, arrival, total);
+        }
+        if batch.next.ordinal != state.next_ordinal {
+            state = StoredState::default();
         }
         state.next_ordinal = batch.next.ordinal;
         if batch.is_at_end() && log.confirm().await? == state.next_ordinal {

@@ -78,10 +78,12 @@ impl StateMachine for Counters {
 const WORKS: u8 = 0;
 const FAILS_BEFORE_WRITING: u8 = 1;
 const FAILS_AFTER_WRITING: u8 = 2;
+const TRIMS_AFTER_EACH_READ: u8 = 3;
 
 /// A real shard whose next append can fail.
 struct FaultyLog {
     shard: ShardLog,
+    handle: Arc<anabranch_shard::ShardHandle>,
     next_append: Arc<AtomicU8>,
 }
 
@@ -115,7 +117,13 @@ impl StateLog for FaultyLog {
     }
 
     async fn read(&self, ordinal: u64) -> Result<ReadBatch, ReadError> {
-        self.shard.read(ordinal).await
+        let batch = self.shard.read(ordinal).await;
+        if self.next_append.load(Ordering::Relaxed) == TRIMS_AFTER_EACH_READ {
+            let since = needed_since(&self.handle).await.expect("readable");
+            let trimmed = self.handle.trim(since.expect("set"), u64::MAX).await;
+            trimmed.expect("trimmed");
+        }
+        batch
     }
 
     async fn confirm(&self) -> Result<u64, ReadError> {
@@ -159,6 +167,7 @@ impl World {
     fn leader(&self) -> ReplicatedState {
         let log = FaultyLog {
             shard: ShardLog::new(self.shard()),
+            handle: self.shard(),
             next_append: Arc::clone(&self.next_append),
         };
         let clock = Arc::new(SystemClock);
@@ -314,6 +323,27 @@ async fn the_log_is_trimmed_up_to_the_oldest_needed_record() {
     let restarted = world.leader();
     assert_eq!(call(&restarted, "Get", "old").await.expect("read"), 1);
     assert_eq!(call(&restarted, "Get", large).await.expect("read"), 60);
+}
+
+#[tokio::test]
+async fn a_trim_while_the_log_is_read_brings_no_deleted_key_back() {
+    let world = World::new(1);
+    let leader = &world.leaders[0];
+    let large: &'static str = "x".repeat(100 << 10).leak();
+    // The deletion is not in the first read.
+    for operation in ["Add", "Clear"] {
+        call(leader, operation, "deleted").await.expect("done");
+        for _ in 0..60 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            call(leader, "Add", large).await.expect("added");
+        }
+    }
+    world
+        .next_append
+        .store(TRIMS_AFTER_EACH_READ, Ordering::Relaxed);
+    let restarted = world.leader();
+    assert_eq!(call(&restarted, "Get", "deleted").await.expect("read"), 0);
+    assert_eq!(call(&restarted, "Get", large).await.expect("read"), 120);
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shutil
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -124,3 +125,35 @@ def test_expired_records_leave_the_state_and_are_counted(server):
     assert (young["Data"], queue.acknowledge([young])) == (b"young", (1, []))
     assert queue.receive(dead=True) == []
     assert backlog(server, "Visible", "DeadLetters", "Expired", "StateBytes") == [0, 0, 30, 0]
+
+
+@needs_faketime
+def test_records_of_a_closed_shard_that_nobody_has_received_are_counted_when_it_expires(server):
+    clock = with_clock(server)
+    queue = create(server)
+    queue.put(*[b"old"] * 40)
+    queue.kinesis.update_stream_warm_throughput(StreamARN=k.stream_arn("jobs"), WarmThroughputMiBps=16)
+    k.eventually(lambda: len(k.open_shards(queue.kinesis, "jobs")) >= 16, what="the splits")
+    k.wait_active(queue.kinesis, "jobs")
+    # The monitor visits the closed shards after each start.
+    server.restart()
+    time.sleep(3)
+    server.stop()
+    clock.set("+25h")
+    server.start()
+    k.eventually(lambda: backlog(server, "Visible", "Expired") == [0, 40], seconds=60, what="the count")
+
+
+def test_a_record_in_a_copy_of_the_data_directory_does_not_get_the_id_of_a_lost_one(server):
+    queue = create(server.start())
+    server.stop()
+    shutil.copytree(server.data_dir, server.scratch / "copy")
+    ids = set()
+    for value in (b"lost", b"new"):
+        server.start()
+        queue.put(value)
+        ids.add(queue.take(1)[0]["RecordId"])
+        server.stop()
+        shutil.rmtree(server.data_dir)
+        shutil.copytree(server.scratch / "copy", server.data_dir)
+    assert len(ids) == 2

@@ -188,8 +188,8 @@ pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
     let first = trim.first.unwrap_or(cursor.end);
     expired += first.saturating_sub(cursor.next);
     (cursor.next, cursor.end) = (cursor.next.max(first), cursor.end.max(first));
-    cursor.is_closed |= trim.closed_end == Some(cursor.end) || trim.first.is_none();
     if trim.first.is_none() {
+        cursor.is_closed = true;
         cursor.expired_at.get_or_insert(clock);
     }
     edit.header.expired = edit.header.expired.saturating_add(expired);

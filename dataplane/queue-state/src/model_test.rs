@@ -243,14 +243,14 @@ impl Model {
                 let (first, before) = (random.u64(..=end), self.records.len());
                 self.records.retain(|it, _| it.0 != shard || it.1 >= first);
                 self.expired += (before - self.records.len()) as u64;
-                let (first, closed_end) = (Some(first), None);
-                replica.send(Command::Trim(Trim {
-                    shard,
-                    first,
-                    closed_end,
-                }));
+                let first = Some(first);
+                replica.send(Command::Trim(Trim { shard, first }));
             }
-            17 if random.u32(..8) == 0 => replica.clock -= random.u64(2000..HOUR),
+            17 if random.u32(..8) == 0 => {
+                // A new leader knows only the time of the last receive.
+                replica.describe();
+                replica.clock -= random.u64(2000..HOUR);
+            }
             18 => {
                 // The leader stops before the changes are committed.
                 let take = replica.take_of(&self.ends, 10, HOUR);

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anabranch_domain::ShardId;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Queue, Shard, ShardStatus, Stream};
-use anabranch_domain::{ShardId, ShardPhase};
 use anabranch_shard_api::{ReadFrom, Unread};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 
 use crate::api::{Backlog, IN_FLIGHT_MAX, Limit, QueueError, STATE_BYTES_MAX};
-use crate::protocol::{Command, Response, ShardCursor, Trim};
+use crate::offers::Observed;
+use crate::protocol::{Command, Response, ShardCursor, Take, Trim};
 use crate::queues::{CONCURRENT_SHARDS, Queues, ask, lock};
 
 /// A measurement that has asked more shards is kept for `CACHE_AGE_MAX`.
@@ -110,7 +111,7 @@ impl Queues {
         let state = self.command(stream, queue, Command::Describe(true)).await?;
         let shards = unfinished(stream, &state).into_iter();
         let trims: Vec<_> = shards
-            .map(|(it, at)| self.needed_trim(stream, it, at))
+            .map(|(it, at)| self.needed_trim(stream, queue, it, at))
             .collect();
         let trims = stream::iter(trims).buffer_unordered(CONCURRENT_SHARDS);
         let mut trims: Vec<_> = trims.collect().await;
@@ -119,7 +120,7 @@ impl Queues {
             if !is_noted && self.catalog.is_current() && has_expired(stream, at.shard) {
                 trims.push(Ok(Some(Trim {
                     shard: at.shard,
-                    ..Trim::default()
+                    first: None,
                 })));
             }
         }
@@ -133,22 +134,27 @@ impl Queues {
     async fn needed_trim(
         &self,
         stream: &Stream,
+        queue: &Queue,
         shard: &Shard,
         at: ShardCursor,
     ) -> Result<Option<Trim>, QueueError> {
-        let first = ask(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
-        let first = first.ordinal;
-        let mut closed_end = None;
-        if shard.status.is_closed() && !at.cursor.is_closed {
-            let end = ask(self.shards.high_watermark(stream, shard)).await?;
-            let is_known = end.next_ordinal == at.cursor.end.max(first);
-            closed_end = (is_known && end.phase == ShardPhase::Closed).then_some(end.next_ordinal);
+        // With its end, the state can count the records of a closed shard when it expires, and knows when it is drained.
+        if shard.status.is_closed()
+            && !at.cursor.is_closed
+            && let Observed::Offer { offer, .. } =
+                self.observe(stream, queue, shard, at.cursor).await?
+        {
+            let nothing = Take {
+                offers: vec![offer],
+                ..Take::default()
+            };
+            self.command(stream, queue, Command::Take(nothing)).await?;
         }
-        let is_needed = closed_end.is_some() || first > at.first_kept.unwrap_or(at.cursor.next);
+        let first = ask(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
+        let is_needed = first.ordinal > at.first_kept.unwrap_or(at.cursor.next);
         Ok(is_needed.then_some(Trim {
             shard: shard.id.index(),
-            first: Some(first),
-            closed_end,
+            first: Some(first.ordinal),
         }))
     }
 }

@@ -210,8 +210,9 @@ impl View {
             let mut cursors = response.iter().flat_map(|it| &it.cursors);
             if let Some(cursor) = cursors.find(|it| it.shard == offer.shard) {
                 let (known, cursor) = (shard.cursor, cursor.cursor);
-                // Responses arrive in any order, but only a rewind puts a cursor before where it was at the claim.
-                if (cursor.next, cursor.end) >= (known.next, known.end) || cursor.next < next {
+                // Responses arrive in any order, but a cursor is before where it was at the claim only if the state has gone back.
+                let order = |it: Cursor| (it.epoch, it.next, it.end);
+                if order(cursor) >= order(known) || cursor.next < next {
                     shard.cursor = cursor;
                 }
                 let was_refused = cursor.end < offer.end && cursor.next >= cursor.end;
@@ -241,6 +242,11 @@ impl View {
         let is_full =
             response.normal.in_flight >= IN_FLIGHT_MAX || response.state_bytes >= STATE_BYTES_MAX;
         self.paused_until = is_full.then(|| now + LIMIT_PAUSE);
+    }
+
+    pub(crate) fn forget_shards(&mut self) {
+        self.shards.clear();
+        self.turns.clear();
     }
 
     pub(crate) fn offer(&mut self, offer: Offer) {

@@ -13,6 +13,7 @@ mod backlog;
 mod feed;
 mod metrics;
 mod monitor;
+mod offers;
 mod opening;
 pub mod protocol;
 mod queues;

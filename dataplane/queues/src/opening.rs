@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::api::QueueError;
-use crate::protocol::{Command, Cursor, Open, ShardCursor, Standing};
-use crate::queues::{CONCURRENT_SHARDS, Queues, TIME_LIMIT, ask, feed_key};
+use crate::protocol::{Command, Cursor, Identity, Open, ShardCursor, Standing};
+use crate::queues::{CONCURRENT_SHARDS, Queues, TIME_LIMIT, ask};
 
 const STATE_STREAM: InternalStream = InternalStream {
     name: QUEUES_STREAM,
@@ -140,12 +140,12 @@ impl Queues {
         loop {
             versions.mark_unchanged();
             let snapshot = self.catalog.snapshot();
-            let keys = snapshot.queues().map(|(it, queue)| feed_key(it, queue));
+            let keys = snapshot.queues().map(|(it, queue)| Identity::of(it, queue));
             let keys: HashSet<_> = keys.collect();
             open.retain(|it| keys.contains(it));
             let new = snapshot.queues();
             let openings: Vec<_> = new
-                .filter(|(stream, queue)| !open.contains(&feed_key(stream, queue)))
+                .filter(|(stream, queue)| !open.contains(&Identity::of(stream, queue)))
                 .map(|(stream, queue)| self.try_open(stream, queue))
                 .collect();
             let openings = stream::iter(openings).buffer_unordered(CONCURRENT_QUEUES);
@@ -164,10 +164,10 @@ impl Queues {
         }
     }
 
-    async fn try_open(&self, stream: &Stream, queue: &Queue) -> Option<(u128, u128)> {
+    async fn try_open(&self, stream: &Stream, queue: &Queue) -> Option<Identity> {
         let opened = self.open(stream, queue).await;
         let opened =
             opened.inspect_err(|failure| debug!(queue = %queue.name, %failure, "queue not opened"));
-        opened.ok().map(|_| feed_key(stream, queue))
+        opened.ok().map(|_| Identity::of(stream, queue))
     }
 }

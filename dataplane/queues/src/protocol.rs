@@ -10,7 +10,7 @@ pub const OPERATION: &str = "Queue";
 /// A shard that has lost records was down for longer than this. See [`Offer::checked_end`].
 pub const UNCHECKED_GAP_MAX_MS: u64 = 500;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct Id {
     #[prost(fixed64, tag = 1)]
     high: u64,
@@ -35,7 +35,7 @@ impl From<Id> for u128 {
 }
 
 /// One incarnation of a queue. The fields are those of [`Queue`].
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct Identity {
     #[prost(message, required, tag = 1)]
     pub id: Id,
@@ -239,9 +239,6 @@ pub struct Trim {
     /// The oldest record that is left. `None` if the whole shard has expired.
     #[prost(uint64, optional, tag = 2)]
     pub first: Option<u64>,
-    /// The end of the shard, if it is closed.
-    #[prost(uint64, optional, tag = 3)]
-    pub closed_end: Option<u64>,
 }
 
 /// Forgets the records from `end` on, which the shard has lost. Does nothing unless the cursor has this epoch.

@@ -40,18 +40,11 @@ pub struct Queues {
     states: Arc<dyn StateClient>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) feeds: Mutex<HashMap<FeedKey, Arc<Feed>>>,
+    pub(crate) feeds: Mutex<HashMap<Identity, Arc<Feed>>>,
     pub(crate) backlogs: Mutex<HashMap<QueueUid, (Instant, Backlog)>>,
     pub(crate) records: RecordCache,
     pub(crate) callers: Semaphore,
     pub(crate) stopping: CancellationToken,
-}
-
-/// The UIDs of the queue and of its stream.
-pub(crate) type FeedKey = (u128, u128);
-
-pub(crate) fn feed_key(stream: &Stream, queue: &Queue) -> FeedKey {
-    (queue.uid.to_bits(), stream.uid.to_bits())
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -156,7 +149,7 @@ impl Queues {
         command: Command,
     ) -> Result<Response, QueueError> {
         let response = opened(self.send(stream, queue, command).await?)?;
-        let feed = lock(&self.feeds).get(&feed_key(stream, queue)).cloned();
+        let feed = lock(&self.feeds).get(&Identity::of(stream, queue)).cloned();
         if let Some(feed) = feed {
             feed.change(|view| view.note_counts(&response, Instant::now()));
         }

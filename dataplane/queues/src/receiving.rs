@@ -250,7 +250,6 @@ impl Call {
             Command::Trim(Trim {
                 shard: index,
                 first,
-                closed_end: None,
             })
         };
         let shard = ShardId::new(index).ok();
@@ -281,7 +280,8 @@ impl Call {
 
     fn delivery(&self, shard: ShardUid, taken: &Taken, record: Record) -> Delivery {
         let (queue, handle) = (self.queue.uid, taken.handle);
-        let shard = shard.to_bits();
+        // A data directory that was restored by copying uses ordinals again, but for records that arrive later.
+        let shard = shard.to_bits() ^ u128::from(record.arrival.as_millis());
         let key = record.partition_key.as_deref().map(String::from_utf8_lossy);
         Delivery {
             receipt: Receipt { queue, handle },

@@ -4,23 +4,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{Queue, Shard, ShardStatus, Stream};
-use anabranch_domain::{ShardId, ShardPhase, Timestamp};
-use anabranch_shard_api::{ReadFrom, ReadLimits, Reader, ReplicaSelector};
+use anabranch_shard_api::ReplicaSelector;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tracing::{debug, warn};
+use tracing::debug;
 
 use crate::api::QueueError;
 use crate::feed::{Feed, ShardView};
-use crate::protocol::{Command, Cursor, Offer, Response, Rewind};
-use crate::queues::{CONCURRENT_SHARDS, Queues, ask, feed_key, lock, not_open, state_shard};
+use crate::offers::Observed;
+use crate::protocol::{Command, Cursor, Identity, Offer, Response};
+use crate::queues::{CONCURRENT_SHARDS, Queues, ask, lock, not_open, state_shard};
 
 /// A feed ends after this time without a receive.
 const IDLE_MAX: Duration = Duration::from_mins(1);
 /// A watcher then asks again, because the leader that it waits on may have been replaced.
 const WAIT_MAX: Duration = Duration::from_secs(15);
+/// The watchers then start again from the cursors of the state, which go back in a recovery from a lost majority.
+const CURSORS_AGE_MAX: Duration = Duration::from_mins(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Bounds the work for a catalog or a state that changes all the time.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(200);
@@ -38,7 +41,7 @@ impl Queues {
     /// The feed of a queue. Starts it if it does not run.
     pub(crate) fn feed(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue) -> Arc<Feed> {
         let (now, mut feeds) = (Instant::now(), lock(&self.feeds));
-        let feed = feeds.entry(feed_key(stream, queue)).or_insert_with(|| {
+        let feed = feeds.entry(Identity::of(stream, queue)).or_insert_with(|| {
             let feed = Arc::new(Feed::new(now));
             let watchers = Arc::new(Watchers {
                 queues: Arc::clone(self),
@@ -61,12 +64,12 @@ impl Watchers {
             biased;
             () = self.queues.stopping.cancelled() => {}
             () = self.until_idle() => return,
-            () = self.follow_catalog() => {
+            () = async { while timeout(CURSORS_AGE_MAX, self.follow_catalog()).await.is_err() {} } => {
                 self.feed.change(|view| view.failure = Some(QueueError::NotFound));
             }
             () = self.watch_state() => {}
         }
-        lock(&self.queues.feeds).remove(&feed_key(&self.stream, &self.queue));
+        lock(&self.queues.feeds).remove(&Identity::of(&self.stream, &self.queue));
     }
 
     /// Removes the feed when it is idle. No receive waits that long.
@@ -76,7 +79,7 @@ impl Watchers {
                 let mut feeds = lock(&self.queues.feeds);
                 let end = lock(&self.feed.view).last_receive + IDLE_MAX;
                 if end <= Instant::now() {
-                    feeds.remove(&feed_key(&self.stream, &self.queue));
+                    feeds.remove(&Identity::of(&self.stream, &self.queue));
                     return;
                 }
                 end
@@ -89,7 +92,7 @@ impl Watchers {
     fn current_stream(&self) -> Option<Arc<Stream>> {
         let snapshot = self.queues.catalog.snapshot();
         let (stream, queue) = snapshot.queue(self.queue.id)?;
-        let is_same = feed_key(stream, queue) == feed_key(&self.stream, &self.queue);
+        let is_same = Identity::of(stream, queue) == Identity::of(&self.stream, &self.queue);
         is_same.then(|| Arc::clone(stream))
     }
 
@@ -125,6 +128,7 @@ impl Watchers {
                 Err(_) => sleep(RETRY_PAUSE).await,
             }
         };
+        lock(&self.feed.view).forget_shards();
         let (mut versions, mut tasks) = (self.queues.catalog.subscribe(), JoinSet::new());
         while let Some(stream) = self.current_stream() {
             while tasks.try_join_next().is_some() {}
@@ -231,7 +235,7 @@ impl Watchers {
         }
     }
 
-    /// Returns the offer of a shard, and the end of its log. Rewinds the cursor if the shard has lost records.
+    /// Returns the offer of a shard, and the end of its log.
     async fn observe(
         &self,
         stream: &Stream,
@@ -239,72 +243,20 @@ impl Watchers {
         cursor: Cursor,
     ) -> Result<(Offer, u64), QueueError> {
         let _permit = self.requests.acquire().await;
-        let end = ask(self.queues.shards.high_watermark(stream, shard)).await?;
-        let mut offer = Offer {
-            shard: shard.id.index(),
-            end: end.next_ordinal,
-            arrival: end.last_arrival.as_millis(),
-            is_closed: end.phase == ShardPhase::Closed,
-            checked_end: 0,
-        };
-        if offer.end < cursor.end || !offer.continues(&cursor) {
-            if let Some(end) = self.lost_from(stream, shard, cursor).await? {
-                self.rewind(stream, shard, cursor.epoch, end).await?;
-                return Err(QueueError::Unavailable("the cursor was rewound".to_owned()));
+        match self
+            .queues
+            .observe(stream, &self.queue, shard, cursor)
+            .await?
+        {
+            Observed::Offer { offer, end_index } => Ok((offer, end_index)),
+            Observed::Rewound(cursor) => {
+                let index = shard.id.index();
+                self.feed.change(|view| {
+                    view.withdraw(index);
+                    view.shards.entry(index).and_modify(|it| it.cursor = cursor);
+                });
+                Err(QueueError::Unavailable("the cursor was rewound".to_owned()))
             }
-            offer.checked_end = cursor.end;
         }
-        Ok((offer, end.end_index))
-    }
-
-    /// The first of the records before `cursor.end` that the shard has lost.
-    async fn lost_from(
-        &self,
-        stream: &Stream,
-        shard: &Shard,
-        cursor: Cursor,
-    ) -> Result<Option<u64>, QueueError> {
-        let (shards, known) = (&self.queues.shards, Timestamp::from_millis(cursor.arrival));
-        let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
-        let first_later = ask(shards.locate(stream, shard, later)).await?.ordinal;
-        if first_later >= cursor.end {
-            return Ok(None);
-        }
-        // A replica that lags, or a corrected clock, looks the same so far. A needless rewind delivers acknowledged records.
-        let one = ReadLimits {
-            records_max: 1,
-            bytes_max: 1,
-        };
-        let last = ReadFrom::Ordinal(cursor.end - 1);
-        let batch = ask(shards.read(stream, shard, last, one, Reader::Search)).await?;
-        if batch.may_be_behind {
-            let text = "the shard has no leader".to_owned();
-            return Err(QueueError::Unavailable(text));
-        }
-        let end = batch.high_watermark;
-        let is_replaced = |it: Timestamp| it > known && it <= end.last_arrival;
-        let is_lost =
-            end.next_ordinal < cursor.end || batch.last_arrival().is_some_and(is_replaced);
-        Ok(is_lost.then_some(first_later))
-    }
-
-    async fn rewind(
-        &self,
-        stream: &Stream,
-        shard: &Shard,
-        epoch: u32,
-        end: u64,
-    ) -> Result<(), QueueError> {
-        warn!(queue = %self.queue.name, shard = %shard.id, end, "shard has lost records, rewinding the queue");
-        let shard = shard.id.index();
-        let command = Command::Rewind(Rewind { shard, epoch, end });
-        let response = self.queues.command(stream, &self.queue, command).await?;
-        self.feed.change(|view| {
-            view.withdraw(shard);
-            if let (Some(known), [rewound]) = (view.shards.get_mut(&shard), &response.cursors[..]) {
-                known.cursor = rewound.cursor;
-            }
-        });
-        Ok(())
     }
 }

@@ -25,6 +25,7 @@ VALID = {
     "AdjacentShardToMerge": "1", "ShardIterator": "i", "Policy": "{}", "Tags": {"a": "b"}, "TagKeys": ["a"],
     "ExplicitHashKey": "1", "SequenceNumberForOrdering": "1", "StartingSequenceNumber": "1", "SequenceNumber": "1",
 }  # fmt: skip
+REQUIRED_IN = {"DeadLetterConfiguration": {"TargetType": "BUILT_IN"}}
 
 
 def test_52_operations_are_expected():
@@ -76,7 +77,7 @@ def with_member(request, path, value):
     target = request
     for step, following in zip(path[:-1], path[1:], strict=True):
         if isinstance(target, dict):
-            target = target.setdefault(step, [] if following == 0 else {})
+            target = target.setdefault(step, [] if following == 0 else dict(REQUIRED_IN.get(step, {})))
         else:
             if not target:
                 target.append({})

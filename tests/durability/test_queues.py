@@ -58,7 +58,7 @@ def test_a_kill_keeps_acknowledgements_flights_and_dead_letters(server):
 
 
 def test_kills_under_load_lose_no_record_and_deliver_no_acknowledged_one(server, chance):
-    queue = create(server.start(), QueueAttributes={"VisibilityTimeoutSeconds": 2, "DeadLetterConfiguration": {"TargetType": "NONE"}})
+    queue = create(server.start(), QueueAttributes={"VisibilityTimeoutSeconds": 2, **dead_after(1000)})
     sent, received, acknowledged_at, late, stop = set(), set(), {}, [], threading.Event()
 
     def work():

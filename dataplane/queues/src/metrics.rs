@@ -12,54 +12,10 @@ use crate::queues::lock;
 
 type Figure = fn(&Backlog) -> u64;
 
-const FIGURES: [(&str, &str, Figure); 8] = [
-    (
-        "anabranch_queue_visible_records",
-        "Records that a queue can deliver now",
-        |it| it.visible,
-    ),
-    (
-        "anabranch_queue_in_flight_records",
-        "Records that are received and whose visibility timeout has not ended",
-        |it| it.in_flight,
-    ),
-    (
-        "anabranch_queue_dead_letter_visible_records",
-        "Dead letters that a queue can deliver now",
-        |it| it.dead_visible,
-    ),
-    (
-        "anabranch_queue_dead_letter_in_flight_records",
-        "Dead letters that are received and whose visibility timeout has not ended",
-        |it| it.dead_in_flight,
-    ),
-    (
-        "anabranch_queue_oldest_record_age_seconds",
-        "Age of the oldest record that is neither acknowledged nor a dead letter",
-        |it| it.oldest_age.as_secs(),
-    ),
-    (
-        "anabranch_queue_state_bytes",
-        "Size of the state of a queue. At 128 MiB, the queue delivers no new records",
-        |it| it.state_bytes,
-    ),
-    (
-        "anabranch_queue_expired_records",
-        "Records that have expired before their acknowledgement, since the queue began",
-        |it| it.expired,
-    ),
-    (
-        "anabranch_queue_limit_reached",
-        "1 if a queue has 120,000 records in flight or 128 MiB of state",
-        |it| it.limit.is_some().into(),
-    ),
-];
-
 /// A queue whose backlog is unknown has only the series `anabranch_queue_measured`.
 #[derive(Clone, Debug)]
 pub struct QueueMetrics {
-    /// In the order of `FIGURES`.
-    figures: Vec<IntGaugeVec>,
+    figures: [(IntGaugeVec, Figure); 8],
     measured: IntGaugeVec,
     /// The streams and queues that have series.
     shown: Arc<Mutex<HashSet<[String; 2]>>>,
@@ -72,9 +28,65 @@ impl QueueMetrics {
             registry.register(Box::new(gauge.clone()))?;
             Ok::<_, prometheus::Error>(gauge)
         };
-        let figures = FIGURES.iter().map(|(name, help, _)| gauge(name, help));
         Ok(Self {
-            figures: figures.collect::<Result<_, _>>()?,
+            figures: [
+                (
+                    gauge(
+                        "anabranch_queue_visible_records",
+                        "Records that a queue can deliver now",
+                    )?,
+                    |it| it.visible,
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_in_flight_records",
+                        "Records that are received and whose visibility timeout has not ended",
+                    )?,
+                    |it| it.in_flight,
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_dead_letter_visible_records",
+                        "Dead letters that a queue can deliver now",
+                    )?,
+                    |it| it.dead_visible,
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_dead_letter_in_flight_records",
+                        "Dead letters that are received and whose visibility timeout has not ended",
+                    )?,
+                    |it| it.dead_in_flight,
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_oldest_record_age_seconds",
+                        "Age of the oldest record that is neither acknowledged nor a dead letter",
+                    )?,
+                    |it| it.oldest_age.as_secs(),
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_state_bytes",
+                        "Size of the state of a queue. At 128 MiB, the queue delivers no new records",
+                    )?,
+                    |it| it.state_bytes,
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_expired_records",
+                        "Records that have expired before their acknowledgement, since the queue began",
+                    )?,
+                    |it| it.expired,
+                ),
+                (
+                    gauge(
+                        "anabranch_queue_limit_reached",
+                        "1 if a queue has 120,000 records in flight or 128 MiB of state",
+                    )?,
+                    |it| it.limit.is_some().into(),
+                ),
+            ],
             measured: gauge(
                 "anabranch_queue_measured",
                 "1 if the last measurement of a queue has succeeded. Otherwise its other gauges are missing",
@@ -94,7 +106,7 @@ impl QueueMetrics {
             let backlog = measured.backlog.as_ref().ok().and_then(Option::as_ref);
             let is_measured = self.measured.with_label_values(&labels);
             is_measured.set(backlog.is_some().into());
-            for (gauge, (_, _, figure)) in self.figures.iter().zip(FIGURES) {
+            for (gauge, figure) in &self.figures {
                 match backlog.map(|it| i64::try_from(figure(it)).unwrap_or(i64::MAX)) {
                     Some(value) => gauge.with_label_values(&labels).set(value),
                     None => drop(gauge.remove_label_values(&labels)),
@@ -104,7 +116,7 @@ impl QueueMetrics {
         }
         let mut before = lock(&self.shown);
         for labels in before.difference(&shown) {
-            for gauge in self.figures.iter().chain([&self.measured]) {
+            for gauge in self.figures.iter().map(|it| &it.0).chain([&self.measured]) {
                 // A queue that was not measured has no series to remove.
                 let _ = gauge.remove_label_values(labels);
             }

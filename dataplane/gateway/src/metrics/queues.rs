@@ -41,37 +41,42 @@ struct PathCounters {
 
 impl DeliveryMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str, labels: &[&str]| {
-            let family = IntCounterVec::new(Opts::new(name, help), labels)?;
+        let register = |family: IntCounterVec| {
             registry.register(Box::new(family.clone()))?;
             Ok::<_, prometheus::Error>(family)
         };
-        let (by_queue, by_path) = (&["stream", "queue"], &["stream", "queue", "path"]);
+        let by_queue = |name: &str, help: &str| {
+            register(IntCounterVec::new(
+                Opts::new(name, help),
+                &["stream", "queue"],
+            )?)
+        };
+        let by_path = |name: &str, help: &str| {
+            register(IntCounterVec::new(
+                Opts::new(name, help),
+                &["stream", "queue", "path"],
+            )?)
+        };
         Ok(Self {
-            received: counter(
+            received: by_path(
                 "anabranch_queue_received_records_total",
                 "Received records, by path: `normal` or `dead_letter` (CloudWatch: ReceivedQueueRecords, ReceivedDeadLetterQueueRecords)",
-                by_path,
             )?,
-            acknowledged: counter(
+            acknowledged: by_path(
                 "anabranch_queue_acknowledged_records_total",
                 "Successful acknowledgements, by path (CloudWatch: AcknowledgedQueueRecords, AcknowledgedDeadLetterQueueRecords)",
-                by_path,
             )?,
-            empty_receives: counter(
+            empty_receives: by_path(
                 "anabranch_queue_empty_receives_total",
                 "Receives that returned no record, by path (CloudWatch: EmptyReceives, EmptyDeadLetterReceives)",
-                by_path,
             )?,
-            redelivered: counter(
+            redelivered: by_queue(
                 "anabranch_queue_redelivered_records_total",
                 "Records that ReceiveQueueRecords returned with a ReceiveCount above 1",
-                by_queue,
             )?,
-            restored: counter(
+            restored: by_queue(
                 "anabranch_queue_restored_records_total",
                 "Restored dead letters (CloudWatch: RestoredDeadLetterQueueRecords)",
-                by_queue,
             )?,
             by_queue: Arc::default(),
         })

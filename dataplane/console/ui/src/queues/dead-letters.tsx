@@ -16,10 +16,12 @@ const TEXT_MAX = 65_536;
 /** If it fails, the visibility timeout has the same effect later. */
 async function release(arn: string, records: QueueRecord[]): Promise<void> {
   const entries = records.map(({ ReceiptHandle }) => ({ ReceiptHandle, VisibilityTimeoutSeconds: 0 }));
+  const calls: Promise<unknown>[] = [];
   for (let start = 0; start < entries.length; start += BATCH_MAX) {
     const input = { QueueARN: arn, Entries: entries.slice(start, start + BATCH_MAX) };
-    await call('UpdateDeadLetterQueueRecordsVisibility', input).catch(() => {});
+    calls.push(call('UpdateDeadLetterQueueRecordsVisibility', input));
   }
+  await Promise.allSettled(calls);
 }
 
 type Props = { queue: Queue; hasAny: boolean; onChange: () => void };

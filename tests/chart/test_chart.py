@@ -186,7 +186,7 @@ def test_packs_the_definitions_of_the_types():
     """`make generate` copies them; Helm packs only what lies in the chart."""
     own = {path.name: path.read_text() for path in (CHART / "crds").glob("*.yaml")}
     made = {path.name: path.read_text() for path in DEFINITIONS.glob("*.yaml")}
-    assert own == made and len(own) == 6
+    assert own == made and len(own) == 7
 
 
 def test_an_upgrade_may_change_every_definition():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import shutil
 import threading
 import time
@@ -28,8 +29,10 @@ def create(server: Server, **settings) -> Queue:
 
 
 def backlog(server: Server, *names: str) -> list[int]:
-    [queue] = Console(server).call("DescribeStreamStatus", StreamName="jobs")["Queues"]
-    return [queue["Backlog"][name] for name in names]
+    """The status leaves out a backlog that takes more than a second."""
+    call = Console(server).call
+    figures = k.eventually(lambda: call("DescribeStreamStatus", StreamName="jobs")["Queues"][0]["Backlog"], what="a backlog")
+    return [figures[name] for name in names]
 
 
 def with_clock(server: Server) -> Clock:
@@ -129,15 +132,25 @@ def test_expired_records_leave_the_state_and_are_counted(server):
 
 @needs_faketime
 def test_records_of_a_closed_shard_that_nobody_has_received_are_counted_when_it_expires(server):
+    # Only a manifest puts a queue on a provisioned stream, whose shards the API can split.
+    manifests = server.scratch / "manifests"
+    manifests.mkdir()
+    for kind, spec in (("DataStream", {"shards": 1}), ("Queue", {"stream": "jobs"})):
+        manifest = {"apiVersion": "anabranch.dev/v1alpha1", "kind": kind, "metadata": {"name": "jobs"}, "spec": spec}
+        (manifests / f"{kind}.yaml").write_text(json.dumps(manifest))
+    server.extra_args.append(f"--manifests={manifests}")
     clock = with_clock(server)
-    queue = create(server)
+    kinesis = k.client(server)
+    [listed] = k.eventually(lambda: kinesis.list_queues()["QueueSummaries"], what="the queue exists")
+    queue = Queue(kinesis, "jobs", "jobs", listed["QueueARN"])
+    queue.wait_active()
     queue.put(*[b"old"] * 40)
-    queue.kinesis.update_stream_warm_throughput(StreamARN=k.stream_arn("jobs"), WarmThroughputMiBps=16)
-    k.eventually(lambda: len(k.open_shards(queue.kinesis, "jobs")) >= 16, what="the splits")
+    kinesis.update_shard_count(StreamName="jobs", TargetShardCount=2, ScalingType="UNIFORM_SCALING")
     k.wait_active(queue.kinesis, "jobs")
     # The monitor visits the closed shards after each start.
     server.restart()
-    time.sleep(3)
+    assert backlog(server, "Visible") == [40]
+    time.sleep(5)
     server.stop()
     clock.set("+25h")
     server.start()

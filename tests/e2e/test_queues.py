@@ -121,7 +121,7 @@ def test_no_record_is_lost_while_a_leader_dies_and_the_stream_is_resharded(own: 
     kinesis.create_stream(StreamName="mails", StreamModeDetails={"StreamMode": "ON_DEMAND"})
     arn = ready_arn(own, "work")
     assert arn == f"arn:aws:kinesis:us-east-1:000000000000:queue/{hashlib.md5(b'work').hexdigest()}"
-    assert columns(own, "work-again")["REASON"] == "DuplicateQueue"
+    own.until("the duplicate is reported", lambda: columns(own, "work-again")["REASON"] == "DuplicateQueue")
     own.kubectl("delete", "queue", "work-again")
 
     k.wait_active(kinesis, "mails", 90)

@@ -19,8 +19,7 @@ pub struct QueueStatus {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     #[schemars(length(max = 32))]
     pub conditions: Vec<Condition>,
-    /// Lifecycle phase, as in the Kinesis API. `Creating`: the queue delivers nothing yet. `Active`: workers can receive
-    /// records. Absent if the API does not have the queue.
+    /// Absent if the API does not have the queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<QueuePhase>,
     /// The queue's ARN in the Kinesis API.
@@ -62,7 +61,7 @@ pub struct QueueLimits {
     pub state_bytes: u64,
 }
 
-/// Lifecycle phase of a queue.
+/// Lifecycle phase, as in the Kinesis API. `Creating`: the queue delivers nothing yet. `Active`: workers can receive records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum QueuePhase {
     /// The queue delivers nothing yet.

@@ -259,7 +259,7 @@ spec:
                 description: Age of the oldest record that is visible or in flight, rounded down, such as `<1m` or `3h`. Absent if there is none.
                 type: string
               phase:
-                description: Lifecycle phase of a queue.
+                description: 'Lifecycle phase, as in the Kinesis API. `Creating`: the queue delivers nothing yet. `Active`: workers can receive records.'
                 enum:
                 - Creating
                 - Active

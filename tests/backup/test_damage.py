@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -20,6 +21,10 @@ def start_with_chunk(site: Site, *flags: str) -> Path:
     kinesis = site.start(*flags)
     put(kinesis, b"record")
     site.back_up()
+    return close_into_chunk(site, kinesis)
+
+
+def close_into_chunk(site: Site, kinesis: Any) -> Path:
     kinesis.split_shard(StreamName=STREAM, ShardToSplit=FIRST, NewStartingHashKey="9")
     k.wait_active(kinesis, STREAM)
     k.eventually(lambda: site.objects("shards"), what="a chunk")
@@ -54,13 +59,18 @@ def test_a_truncated_chunk_is_uploaded_again_with_or_without_its_tails(site: Sit
 
 
 def test_commands_name_a_truncated_chunk_unless_tails_have_its_records(site: Site) -> None:
-    chunk = start_with_chunk(site)
+    kinesis = site.start()
+    put(kinesis, b"record")
+    # No tail has the entry that closes a shard. A later point includes it if the chunk was there before its round.
+    while_open = ("--to", site.back_up()["time"])
+    chunk = close_into_chunk(site, kinesis)
     assert site.server.stop() == 0
     chunk.write_bytes(b"")
-    drill = site.recover("--read-only")
+    drill = site.recover("--read-only", *while_open)
     assert read(drill) == [b"record"]
     for tail in site.objects("tails"):
         tail.unlink()
+    assert chunk.name in site.restore("--read-only", *while_open, code=1)[1].stderr
     assert chunk.name in site.run("backup", "status", site.url, code=3).stdout
     assert chunk.name in site.run("backup", "verify", site.url, code=1).stderr
     assert chunk.name in site.restore("--dry-run", code=1)[1].stderr

@@ -17,17 +17,47 @@ NAME = "localhost/function:1"
 PACKAGES = ("awslambdaric", "simplejson", "snapshot-restore-py")
 
 HANDLER = b"""
-import base64, json, os, socket, time
+import base64, hashlib, hmac, http.client, json, os, socket, time
 
 def handler(event, context):
     for record in event["Records"]:
         data = base64.b64decode(record["kinesis"]["data"]).decode()
-        if data == "crash":
-            os._exit(1)
         if data == "hang" and not os.path.exists("/tmp/hung"):
             open("/tmp/hung", "w").close()
             time.sleep(600)
         print("processed", data, flush=True)
+
+def crashing(event, context):
+    batch = [record["kinesis"]["data"] for record in event["Records"]]
+    if b"crash" in map(base64.b64decode, batch):
+        os._exit(1)
+    records = [{"PartitionKey": "k", "Data": data} for data in batch]
+    # An exception would use up an attempt of these records.
+    while not put_records({"StreamName": os.environ["OUTPUT_STREAM"], "Records": records}):
+        time.sleep(0.2)
+
+# An SDK would add seconds to each start of the function.
+def put_records(request):
+    body, host, now = json.dumps(request), os.environ["KINESIS_HOST"], time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    headers = {"host": host, "x-amz-date": now, "x-amz-target": "Kinesis_20131202.PutRecords"}
+    names, scope = ";".join(headers), f"{now[:8]}/{os.environ['AWS_REGION']}/kinesis/aws4_request"
+    digest = lambda text: hashlib.sha256(text.encode()).hexdigest()
+    canonical = "\\n".join(["POST", "/", "", *map(":".join, headers.items()), "", names, digest(body)])
+    signature = ("AWS4" + os.environ["AWS_SECRET_ACCESS_KEY"]).encode()
+    for part in (*scope.split("/"), "\\n".join(["AWS4-HMAC-SHA256", now, scope, digest(canonical)])):
+        signature = hmac.digest(signature, part.encode(), "sha256")
+    credential = f"Credential={os.environ['AWS_ACCESS_KEY_ID']}/{scope}"
+    headers["authorization"] = f"AWS4-HMAC-SHA256 {credential}, SignedHeaders={names}, Signature={signature.hex()}"
+    connection = http.client.HTTPConnection(host, timeout=10)
+    try:
+        connection.request("POST", "/", body, {**headers, "content-type": "application/x-amz-json-1.1"})
+        answer = json.load(connection.getresponse())
+    except (OSError, http.client.HTTPException) as error:
+        answer = {"error": repr(error)}
+    finally:
+        connection.close()
+    print("put", answer, flush=True)
+    return answer.get("FailedRecordCount") == 0
 
 def slow(event, context):
     start = time.time()

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -130,23 +132,32 @@ def test_a_pipe_says_what_is_missing(installation: Installation) -> None:
 
 def test_a_function_runs_from_its_image_and_a_record_that_crashes_it_is_given_up(installation: Installation) -> None:
     installation.cluster.load_image("function", function_image.build)
-    for stream in ("payments", "failed"):
+    for stream in ("payments", "scored", "failed"):
         installation.stream(stream, 1)
-    function = {"image": function_image.NAME, "args": ["app.handler"], "timeout": "10s", "scale": {"min": 0, "max": 2}}
+    # The function writes to a stream, because crashes end its containers and pods, and their logs with them.
+    url, key, secret = installation.access()
+    env = {"OUTPUT_STREAM": "scored", "KINESIS_HOST": url.removeprefix("http://")}
+    env |= {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
+    # On a busy machine, a call that times out would use up an attempt of good records.
+    function = {"image": function_image.NAME, "args": ["app.crashing"], "timeout": "30s", "scale": {"min": 0, "max": 2}}
+    function["env"] = [{"name": name, "value": value} for name, value in env.items()]
     spec = {"stream": "payments", "to": {"function": function}, "retry": {"attempts": 1}, "onFailure": {"stream": "failed"}}
     installation.pipe("score", spec)
     good = [str(number) for number in range(10)]
     put(installation, "payments", *good[:5], "crash", *good[5:])
-    processed: set[str] = set()
 
-    def has_processed_all() -> bool:
-        # Each crash may end a pod, and its log with it.
-        logs = installation.kubectl("logs", "--selector", "anabranch.dev/pipe=score", "--container", "function", "--tail=-1")
-        processed.update(line.removeprefix("processed ") for line in logs.splitlines() if line.startswith("processed "))
-        return processed >= set(good)
+    def until(what: str, question: Callable[[], object]) -> None:
+        try:
+            installation.until(what, question, 120)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the pipe says {installation.get('pipe', 'score').get('status')}") from None
 
-    installation.until("all other records are processed", has_processed_all, 120)
-    failed = installation.until("the record is given up", lambda: records(installation, "failed"))
-    (document,) = map(json.loads, failed)
-    assert document["requestContext"]["condition"] == "RetryAttemptsExhausted"
-    assert document["KinesisBatchInfo"]["batchSize"] == 1
+    # Each step may need new pods, so each has its own time.
+    until("the earlier records are processed", lambda: set(records(installation, "scored")) >= set(good[:5]))
+    until("a record is given up", lambda: records(installation, "failed"))
+    until("the later records are processed", lambda: set(records(installation, "scored")) == set(good))
+    # A put that is repeated after a timeout writes a dead letter twice.
+    for document in map(json.loads, records(installation, "failed")):
+        assert [base64.b64decode(it["kinesis"]["data"]) for it in json.loads(document["payload"])["Records"]] == [b"crash"]
+        assert document["requestContext"]["condition"] == "RetryAttemptsExhausted"
+        assert document["KinesisBatchInfo"]["batchSize"] == 1

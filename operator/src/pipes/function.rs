@@ -152,6 +152,8 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
         container["livenessProbe"] = json!({
             "httpGet": { "path": "/healthz", "port": INVOKE_PORT },
             "periodSeconds": 1,
+            // One failure restarts the function, so a busy node must not cause it.
+            "timeoutSeconds": 10,
             "failureThreshold": 1,
             "terminationGracePeriodSeconds": 1,
         });

@@ -20,6 +20,8 @@ const WAITING_MAX: usize = 6;
 const ABANDONED_MAX: usize = 64;
 /// Kubernetes drains a container this soon after a failed probe if it restarts it.
 const RESTART_AFTER_PROBE: Duration = Duration::from_secs(10);
+/// A probe that arrives later after a drain was not on its way already.
+const PROBE_AFTER_DRAIN: Duration = Duration::from_secs(3);
 
 /// How many processes of the function ask for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +119,8 @@ pub(super) struct Calls {
     /// When a call has last ended.
     idle_since: Instant,
     failed_probe: Option<Instant>,
+    /// When a drain was taken for the stop of the pod.
+    drained: Option<Instant>,
     /// Whether a runtime has closed its connection during a call, and responded all the same.
     has_reconnected: bool,
     /// Why the function could not start.
@@ -134,6 +138,7 @@ impl Calls {
             abandoned: VecDeque::new(),
             idle_since: now,
             failed_probe: None,
+            drained: None,
             has_reconnected: false,
             start_error: None,
         }
@@ -270,8 +275,14 @@ impl Calls {
         }
     }
 
-    /// Answers a liveness probe.
+    /// Answers a liveness probe. Kubernetes sends none to a pod that stops. So one after a drain shows that the container was
+    /// restarted, as after a probe that timed out.
     pub(super) fn probe(&mut self, now: Instant) -> bool {
+        let drained = self.drained.take_if(|at| now >= *at + PROBE_AFTER_DRAIN);
+        if drained.is_some() {
+            info!("the function was restarted, and takes calls again");
+            self.phase = Phase::Serving;
+        }
         let is_healthy = self.phase != Phase::Hanging;
         if !is_healthy {
             self.failed_probe = Some(now);
@@ -298,6 +309,7 @@ impl Calls {
         } else {
             Phase::Stopping
         };
+        self.drained = (!is_restart).then_some(now);
         for waiting in std::mem::take(&mut self.waiting) {
             let _ = waiting.caller.send(self.unavailable());
         }
@@ -308,6 +320,7 @@ impl Calls {
     pub(super) fn stop(&mut self, now: Instant) {
         self.phase = Phase::Stopping;
         self.drain(now);
+        self.drained = None;
         self.abandon(|_| true, Outcome::exited, now);
     }
 

@@ -98,6 +98,24 @@ fn a_pod_takes_calls_again_after_a_restart_but_not_after_a_stop() {
 }
 
 #[test]
+fn a_pod_that_is_still_probed_after_a_drain_takes_calls_again() {
+    for has_ended in [false, true] {
+        let mut case = Case::new(Runtimes::One);
+        case.ask(&Connection::default());
+        assert!(!case.calls.drain(case.now));
+        if has_ended {
+            case.calls.stop(case.now);
+        }
+        for (delay, takes_calls) in [(Duration::ZERO, false), (PROBE_AFTER_DRAIN, !has_ended)] {
+            case.now += delay;
+            assert!(case.calls.probe(case.now));
+            let _caller = case.submit("a", None);
+            assert_eq!(case.ask(&Connection::default()).is_some(), takes_calls);
+        }
+    }
+}
+
+#[test]
 fn two_processes_work_at_the_same_time() {
     let mut case = Case::new(Runtimes::Many);
     let runtimes = [Connection::default(), Connection::default()];

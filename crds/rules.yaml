@@ -343,6 +343,17 @@
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, format: Parquet, columns: {id: bigint}}}}}
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, columns: {id: bigint}}}}, refused: "columns requires format Parquet: set the format, or remove it"}
 - {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, format: Parquet, columns: {a: "list<decimal(10,2)>"}, inferColumns: true}}}}
+- {kind: Pipe, spec: {stream: orders, to: {s3: {bucket: files, format: Text, keyTemplate: "a/!{yyyy}", storageClass: GLACIER_IR}}}}
+- kind: Pipe
+  spec: {stream: orders, to: {s3: {bucket: files, prefix: a/, keyTemplate: "!{yyyy}"}}}
+  refused: "keyTemplate replaces prefix, partitionBy and partitionByTime: remove them"
+- kind: Pipe
+  spec: {stream: orders, to: {s3: {bucket: files, storageClass: cold}}}
+  refused: "storageClass needs a name such as STANDARD or INTELLIGENT_TIERING"
+- {kind: Pipe, spec: {stream: orders, onFailure: {s3: {bucket: failed}, payload: false}, to: {s3: {bucket: files}}}}
+- kind: Pipe
+  spec: {stream: orders, onFailure: {stream: failed, payload: false}, to: {s3: {bucket: files}}}
+  refused: "onFailure.payload requires onFailure.s3: remove it"
 - {kind: Pipe, spec: {stream: orders, decode: CloudWatchLogs, to: {s3: {bucket: files, partitionByTime: {field: at, period: Day}}}}}
 - {kind: Pipe, spec: {stream: orders, decode: Json, to: {stream: {name: copy}}}, refused: "functions and streams get records unchanged: remove decode"}
 - {kind: Pipe, spec: {stream: orders, mapping: {a: {field: b.c, epochUnit: Seconds}, k: {metadata: PartitionKey}}, to: {s3: {bucket: files}}}}

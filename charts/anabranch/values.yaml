@@ -173,6 +173,8 @@ gateway:
   # Replicas of each shard of streams that are created through the AWS API: 1, 3 or 5. PRODUCTION: 3, because with 1 the loss
   # of a disk loses records.
   defaultReplicationFactor: 1
+  # Offer CreateChannel and the other operations of channels. Gateways then may write Pipe objects.
+  channels: true
   # How long a stopping pod may take to finish in-flight requests.
   terminationGracePeriodSeconds: 30
   # Node selector of the pods.

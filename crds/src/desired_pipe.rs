@@ -8,11 +8,11 @@ use std::time::Duration;
 use crate::desired_stream::InvalidSpec;
 use crate::pipe::{
     AlertmanagerTarget, ColumnType, Decoding, FileFormat, FunctionScale, FunctionTarget,
-    HttpHeader, HttpTarget, IcebergTarget, Mapping, OpenSearchTarget, Pipe, PipeSpec, PipeTarget,
-    PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey, SnsTarget, StreamTarget,
-    TargetTls, Upsert, WebhookTarget,
+    HttpHeader, HttpTarget, IcebergTarget, KeyTemplate, Mapping, OpenSearchTarget, Pipe, PipeSpec,
+    PipeTarget, PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey, SnsTarget,
+    StreamTarget, TargetTls, Upsert, WebhookTarget,
 };
-use crate::{quantity, refusal};
+use crate::{labels, quantity, refusal};
 
 /// The maximum size of an event for a function, as in AWS Lambda.
 const FUNCTION_BYTES_MAX: usize = 6 << 20;
@@ -24,6 +24,8 @@ pub struct DesiredPipe {
     pub name: String,
     /// `SCOPE/ID` from the catalog, or `ID` if the scope is not known. `None` for the pipe of a file. See [`Self::replaces`].
     pub uid: Option<String>,
+    /// `ID/NUMBER` if the pipe is that of a channel. See [`channel_revision`].
+    pub channel_revision: Option<String>,
     /// Name of the stream in the Kinesis API.
     pub stream: String,
     /// `TrimHorizon`, `Latest`, an RFC 3339 time or a sequence number.
@@ -50,6 +52,8 @@ pub struct DesiredPipe {
     pub failure_stream: Option<String>,
     /// The bucket for them, in place of a stream.
     pub failure_bucket: Option<S3Location>,
+    /// Whether the dead letters have the records.
+    pub has_failure_payload: bool,
     /// The function that changes the records before they are sent.
     pub transform: Option<FunctionTarget>,
     /// The columns that do not take the field with their name.
@@ -124,6 +128,7 @@ impl DesiredPipe {
         Ok(Self {
             name,
             uid: None,
+            channel_revision: channel_revision(object),
             stream: spec.stream.clone(),
             from: spec.from.clone(),
             created_at: None,
@@ -137,11 +142,23 @@ impl DesiredPipe {
             retry: retry_policy(spec)?,
             failure_stream: on_failure.and_then(|it| it.stream.clone()),
             failure_bucket: on_failure.and_then(|it| it.s3.clone()),
+            has_failure_payload: on_failure.and_then(|it| it.payload).unwrap_or(true),
             transform: spec.transform.clone(),
             mapping: spec.mapping.clone(),
             target,
         })
     }
+}
+
+/// The ID of the channel that `object` belongs to and the number of its last update, as `ID/NUMBER`.
+pub fn channel_revision(object: &Pipe) -> Option<String> {
+    let metadata = &object.metadata;
+    let id = metadata.labels.as_ref()?.get(labels::CHANNEL)?;
+    let number = metadata
+        .annotations
+        .as_ref()?
+        .get(labels::CHANNEL_REVISION)?;
+    Some(format!("{id}/{number}"))
 }
 
 /// The scope of a UID, within which objects keep their IDs. A restore of a namespace gives all objects new IDs in a new scope.
@@ -248,9 +265,14 @@ impl Target {
             Self::Redshift(it) => Some(&it.staging),
             _ => None,
         };
+        let aws_credentials = match self {
+            Self::Iceberg(it) => it.aws_credentials.as_deref(),
+            _ => None,
+        };
         let keys = keys.iter().copied().flatten();
         keys.map(|key| key.name.as_str())
             .chain(credentials)
+            .chain(aws_credentials)
             .chain(location.into_iter().flat_map(S3Location::secret_names))
             .chain(TargetTls::secret_names(tls.as_ref()))
             .chain(HttpHeader::secret_names(headers))
@@ -321,7 +343,6 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
 fn check_target(target: &Target) -> Result<(), InvalidSpec> {
     let is_postgres =
         |url: &str| url.starts_with("postgres://") || url.starts_with("postgresql://");
-    let is_http = |url: &str| url.starts_with("http://") || url.starts_with("https://");
     match target {
         Target::Function(function) => check_function(function)?,
         Target::Http(http) => {
@@ -358,20 +379,7 @@ fn check_target(target: &Target) -> Result<(), InvalidSpec> {
             let is_url = stream.endpoint.as_deref().is_none_or(is_http);
             check(is_url, path, refusal::TARGET_URL)?;
         }
-        Target::S3(S3Target {
-            location,
-            columns,
-            format,
-            ..
-        }) => {
-            let has_columns = columns.is_empty() || *format == FileFormat::Parquet;
-            let refusal = refusal::COLUMNS_NEED_PARQUET;
-            check(has_columns, "spec.to.s3.columns", refusal)?;
-            let has_types = columns.values().all(ColumnType::is_well_formed);
-            check(has_types, "spec.to.s3.columns", refusal::COLUMN_TYPE)?;
-            let is_url = location.endpoint.as_deref().is_none_or(is_http);
-            check(is_url, "spec.to.s3.endpoint", refusal::TARGET_URL)?;
-        }
+        Target::S3(s3) => check_s3(s3)?,
         Target::Postgres(postgres) => {
             let is_url = is_postgres(&postgres.url);
             check(is_url, "spec.to.postgresql.url", refusal::POSTGRES_URL)?;
@@ -394,6 +402,35 @@ fn check_target(target: &Target) -> Result<(), InvalidSpec> {
     Ok(())
 }
 
+fn check_s3(s3: &S3Target) -> Result<(), InvalidSpec> {
+    let path = "spec.to.s3.columns";
+    let has_columns = s3.columns.is_empty() || s3.format == FileFormat::Parquet;
+    check(has_columns, path, refusal::COLUMNS_NEED_PARQUET)?;
+    let has_types = s3.columns.values().all(ColumnType::is_well_formed);
+    check(has_types, path, refusal::COLUMN_TYPE)?;
+    let is_url = s3.location.endpoint.as_deref().is_none_or(is_http);
+    check(is_url, "spec.to.s3.endpoint", refusal::TARGET_URL)?;
+    let is_letter = |byte: u8| byte.is_ascii_uppercase() || byte == b'_';
+    let is_class = |name: &str| !name.is_empty() && name.bytes().all(is_letter);
+    let is_class = s3.storage_class.as_deref().is_none_or(is_class);
+    check(is_class, "spec.to.s3.storageClass", refusal::STORAGE_CLASS)?;
+    let Some(template) = &s3.key_template else {
+        return Ok(());
+    };
+    let path = "spec.to.s3.keyTemplate";
+    let has_folders = !s3.partition_by.is_empty() || s3.partition_by_time.is_some();
+    let is_alone = s3.location.prefix.is_empty() && !has_folders;
+    check(is_alone, path, refusal::KEY_TEMPLATE_ALONE)?;
+    let parsed = KeyTemplate::parse(template);
+    parsed
+        .map(drop)
+        .map_err(|refusal| InvalidSpec { path, refusal })
+}
+
+fn is_http(url: &str) -> bool {
+    url.starts_with("http://") || url.starts_with("https://")
+}
+
 fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
     let Some(destination) = &spec.on_failure else {
         return Ok(());
@@ -405,8 +442,17 @@ fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
     check(is_stream, path, refusal::PIPE_STREAM)?;
     let is_other = stream != Some(&spec.stream);
     check(is_other, path, refusal::FAILURES_INTO_SOURCE)?;
-    let endpoint = destination.s3.as_ref().and_then(|it| it.endpoint.as_ref());
-    let is_url = endpoint.is_none_or(|it| it.starts_with("http://") || it.starts_with("https://"));
+    let has_bucket = destination.payload.is_none() || destination.s3.is_some();
+    check(
+        has_bucket,
+        "spec.onFailure.payload",
+        refusal::PAYLOAD_NEEDS_BUCKET,
+    )?;
+    let endpoint = destination
+        .s3
+        .as_ref()
+        .and_then(|it| it.endpoint.as_deref());
+    let is_url = endpoint.is_none_or(is_http);
     check(is_url, "spec.onFailure.s3.endpoint", refusal::TARGET_URL)
 }
 
@@ -437,7 +483,7 @@ fn check_mapping(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
     let can_decode = spec.decode.is_none() || !takes_records;
     check(can_decode, "spec.decode", refusal::DECODE_TARGET)?;
     let has_fields = match target {
-        Target::S3(s3) => s3.format != FileFormat::Raw,
+        Target::S3(s3) => !s3.format.keeps_bytes(),
         Target::Postgres(_) | Target::OpenSearch(_) | Target::Iceberg(_) | Target::Redshift(_) => {
             true
         }

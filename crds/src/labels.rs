@@ -8,6 +8,12 @@ pub const SHARD: &str = "anabranch.dev/shard";
 pub const POOL: &str = "anabranch.dev/pool";
 /// Label of the objects of a function: the name of its `Pipe`.
 pub const PIPE: &str = "anabranch.dev/pipe";
+/// Label of a `Pipe` that `CreateChannel` has made: the ID of the channel.
+pub const CHANNEL: &str = "anabranch.dev/channel";
+/// Annotation of such a `Pipe`: the settings of the channel as the API shows them, in JSON.
+pub const CHANNEL_SETTINGS: &str = "anabranch.dev/channel-settings";
+/// Annotation of such a `Pipe`: a number that each `UpdateChannel` raises.
+pub const CHANNEL_REVISION: &str = "anabranch.dev/channel-revision";
 /// Label of Secrets with access keys for the gateways, with the value `"true"`.
 pub const CREDENTIALS: &str = "anabranch.dev/credentials";
 /// Label of the objects of internal streams, which replicate lease tables and the state of queues. The value is `"true"`.

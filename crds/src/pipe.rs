@@ -6,8 +6,10 @@ mod connection;
 mod database;
 mod endpoint;
 mod function;
+mod key_template;
 mod mapping;
 mod status;
+pub mod table_schema;
 mod target;
 
 pub use connection::{HttpHeader, SecretKey, TargetTls};
@@ -16,6 +18,7 @@ pub use database::{
 };
 pub use endpoint::{AlertmanagerTarget, HttpTarget, SnsTarget, StreamTarget, WebhookTarget};
 pub use function::{EnvSource, FunctionScale, FunctionTarget};
+pub use key_template::KeyTemplate;
 use kube::{CustomResource, KubeSchema};
 pub use mapping::{
     BinaryEncoding, ColumnSource, ColumnType, Decoding, EpochUnit, Mapping, Metadata, Period,
@@ -24,7 +27,8 @@ pub use mapping::{
 use serde::{Deserialize, Serialize};
 pub use status::PipeStatus;
 pub use target::{
-    Compression, FileFormat, IcebergTarget, PipeTarget, RedshiftTarget, S3Location, S3Target,
+    Compression, FileFormat, IcebergTarget, NewTable, PipeTarget, RedshiftTarget, S3Location,
+    S3Target, TableCompression,
 };
 
 use crate::opaque_fields::any_objects;
@@ -72,7 +76,7 @@ use crate::refusal;
 )
 .message(refusal::DECODE_TARGET))]
 #[x_kube(validation = Rule::new(
-    "!has(self.mapping) || has(self.to.s3) && self.to.s3.format != 'Raw' || has(self.to.postgresql) || has(self.to.opensearch) \
+    "!has(self.mapping) || has(self.to.s3) && !(self.to.s3.format in ['Raw', 'Text']) || has(self.to.postgresql) || has(self.to.opensearch) \
      || has(self.to.iceberg) || has(self.to.redshift)"
 )
 .message(refusal::MAPPING_TARGET))]
@@ -103,8 +107,9 @@ pub struct PipeSpec {
 
     /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, removes a byte order
     /// mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
-    /// subscription filter, and `CloudWatchLogsMessages` keeps only its message. `None` keeps the bytes. Defaults to `None` for
-    /// `http` and for the format `Raw` of `s3`, and to `Json` for other targets. Functions and streams get records unchanged.
+    /// subscription filter, and `CloudWatchLogsMessages` keeps only its message. `GlueSchemaRegistry` removes the header of AWS's
+    /// serializers. `None` keeps the bytes. Defaults to `None` for `http` and for the formats `Raw` and `Text` of `s3`, and to `Json`
+    /// for other targets. Functions and streams get records unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decode: Option<Decoding>,
 
@@ -245,6 +250,7 @@ impl Default for PipeRetry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.stream) != has(self.s3)").message(refusal::FAILURE_DESTINATION))]
+#[x_kube(validation = Rule::new("!has(self.payload) || has(self.s3)").message(refusal::PAYLOAD_NEEDS_BUCKET))]
 pub struct FailureDestination {
     /// Name of the dead-letter stream. It receives one JSON document for each batch: the failure record of AWS Lambda, with the
     /// batch itself in `payload`. `anabranch pipe replay` sends the batches again.
@@ -255,4 +261,8 @@ pub struct FailureDestination {
     /// A bucket that receives each of these documents as an object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Location>,
+    /// With `false`, the bucket gets only the position of each record and the error, as from a channel. Such dead letters cannot be
+    /// replayed. Defaults to true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payload: Option<bool>,
 }

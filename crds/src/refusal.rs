@@ -176,6 +176,13 @@ pub const PIPE_STREAM: &str =
     "a stream name has 1 to 128 characters, each one of a-z, A-Z, 0-9, '_', '.' and '-'";
 /// `Pipe.spec.onFailure`.
 pub const FAILURE_DESTINATION: &str = "onFailure needs exactly one of stream and s3";
+/// `Pipe.spec.onFailure.payload`.
+pub const PAYLOAD_NEEDS_BUCKET: &str = "onFailure.payload requires onFailure.s3: remove it";
+/// `Pipe.spec.to.s3.keyTemplate`.
+pub const KEY_TEMPLATE_ALONE: &str =
+    "keyTemplate replaces prefix, partitionBy and partitionByTime: remove them";
+/// `Pipe.spec.to.s3.storageClass`.
+pub const STORAGE_CLASS: &str = "storageClass needs a name such as STANDARD or INTELLIGENT_TIERING";
 /// `Pipe.spec.onFailure.stream`.
 pub const FAILURES_INTO_SOURCE: &str =
     "onFailure.stream must not be the stream that the pipe reads: name another stream";

@@ -76,13 +76,15 @@ spec:
                 description: |-
                   How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, removes a byte order
                   mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
-                  subscription filter, and `CloudWatchLogsMessages` keeps only its message. `None` keeps the bytes. Defaults to `None` for
-                  `http` and for the format `Raw` of `s3`, and to `Json` for other targets. Functions and streams get records unchanged.
+                  subscription filter, and `CloudWatchLogsMessages` keeps only its message. `GlueSchemaRegistry` removes the header of AWS's
+                  serializers. `None` keeps the bytes. Defaults to `None` for `http` and for the formats `Raw` and `Text` of `s3`, and to `Json`
+                  for other targets. Functions and streams get records unchanged.
                 enum:
                 - None
                 - Json
                 - CloudWatchLogs
                 - CloudWatchLogsMessages
+                - GlueSchemaRegistry
                 type: string
               filter:
                 description: |-
@@ -164,6 +166,11 @@ spec:
                   On-failure destination: the stream or bucket for records that exceed the limits of `retry`. Without it, they are
                   discarded.
                 properties:
+                  payload:
+                    description: |-
+                      With `false`, the bucket gets only the position of each record and the error, as from a channel. Such dead letters cannot be
+                      replayed. Defaults to true.
+                    type: boolean
                   s3:
                     description: A bucket that receives each of these documents as an object.
                     properties:
@@ -184,6 +191,14 @@ spec:
                         x-kubernetes-validations:
                         - message: a URL must start with http:// or https://
                           rule: self.matches('^https?://.+')
+                      expectedOwner:
+                        description: ID of the AWS account that must own the bucket.
+                        maxLength: 12
+                        type: string
+                      kmsKey:
+                        description: ARN of the KMS key with which the store encrypts the files. Defaults to the setting of the bucket.
+                        maxLength: 2048
+                        type: string
                       prefix:
                         default: ''
                         description: Start of the names of all files, such as `clicks/`.
@@ -234,6 +249,8 @@ spec:
                 x-kubernetes-validations:
                 - message: onFailure needs exactly one of stream and s3
                   rule: has(self.stream) != has(self.s3)
+                - message: 'onFailure.payload requires onFailure.s3: remove it'
+                  rule: '!has(self.payload) || has(self.s3)'
               parallelism:
                 default: 1
                 description: |-
@@ -843,6 +860,11 @@ spec:
                   iceberg:
                     description: A table of Apache Iceberg. Each record is written exactly once.
                     properties:
+                      awsCredentials:
+                        description: |-
+                          Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, for when neither the properties nor the catalog have
+                          keys. Defaults to the AWS identity of the workers.
+                        type: string
                       catalog:
                         description: URL of the REST catalog, such as `http://catalog:8181`.
                         maxLength: 2048
@@ -850,6 +872,34 @@ spec:
                         x-kubernetes-validations:
                         - message: a URL must start with http:// or https://
                           rule: self.matches('^https?://.+')
+                      compression:
+                        description: 'Compression of the Parquet files of a table: `Zstd`, `Snappy` or `None`. Defaults to `Zstd`.'
+                        enum:
+                        - Zstd
+                        - Snappy
+                        - None
+                        type: string
+                      create:
+                        description: Creates the table and its namespace if they are missing, and rejects the records that violate the schema.
+                        properties:
+                          owner:
+                            description: Stored in the table's property `anabranch.owner`. If set, the pipe writes to no table with another value or without one.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          partitionByHour:
+                            description: A property with the format `date-time`. The table is partitioned by its hour, and records without it are rejected.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          schema:
+                            description: The text of a JSON Schema of draft 4 or 7. Each of its properties becomes a column.
+                            maxLength: 170000
+                            minLength: 2
+                            type: string
+                        required:
+                        - schema
+                        type: object
                       credentials:
                         description: |-
                           Name of a Secret whose entries are more properties, such as `token`, `credential`, `s3.access-key-id` and
@@ -862,8 +912,8 @@ spec:
                         type: object
                       table:
                         description: |-
-                          Name of the table with its namespace, such as `web.clicks`. The table must exist. The fields of each record, a JSON object,
-                          are written to the columns with the same names.
+                          Name of the table with its namespace, such as `web.clicks`. Without `create`, the table must exist. The fields of each
+                          record, a JSON object, are written to the columns with the same names.
                         maxLength: 255
                         minLength: 3
                         type: string
@@ -1226,6 +1276,14 @@ spec:
                             x-kubernetes-validations:
                             - message: a URL must start with http:// or https://
                               rule: self.matches('^https?://.+')
+                          expectedOwner:
+                            description: ID of the AWS account that must own the bucket.
+                            maxLength: 12
+                            type: string
+                          kmsKey:
+                            description: ARN of the KMS key with which the store encrypts the files. Defaults to the setting of the bucket.
+                            maxLength: 2048
+                            type: string
                           prefix:
                             default: ''
                             description: Start of the names of all files, such as `clicks/`.
@@ -1328,7 +1386,9 @@ spec:
                           `struct<a:int,b:string>`. A record that does not fit is rejected.
                         type: object
                       compression:
-                        description: 'Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines`, `Zstd` for `Parquet`, and `None` for `Raw`.'
+                        description: |-
+                          Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines` and `Text`, `Zstd` for `Parquet`, and `None`
+                          for `Raw`.
                         enum:
                         - Gzip
                         - Zstd
@@ -1346,20 +1406,39 @@ spec:
                         x-kubernetes-validations:
                         - message: a URL must start with http:// or https://
                           rule: self.matches('^https?://.+')
+                      expectedOwner:
+                        description: ID of the AWS account that must own the bucket.
+                        maxLength: 12
+                        type: string
                       format:
                         default: JsonLines
                         description: |-
                           Format of the files. `JsonLines`: each document is a line. `Parquet`: the fields of the documents become columns. `Raw`:
-                          the bytes of the records, one after another.
+                          the bytes of the records, one after another. `Text`: records in UTF-8, each with a line feed at its end.
                         enum:
                         - JsonLines
                         - Parquet
                         - Raw
+                        - Text
                         type: string
                       inferColumns:
                         description: |-
                           Whether other fields become columns of Parquet files too. Each keeps the type that it has in the first file. Defaults to
                           true without `columns`, and to false with it.
+                        type: boolean
+                      keyTemplate:
+                        description: |-
+                          The key of each file, in place of `prefix` and the folders, such as `clicks/!{yyyy}/!{MM}/!{dd}/!{HH}!{mm}!{extension}`. The
+                          time is that of the batch, in UTC. The pipe adds a unique suffix before the extension.
+                        maxLength: 4096
+                        minLength: 1
+                        type: string
+                      kmsKey:
+                        description: ARN of the KMS key with which the store encrypts the files. Defaults to the setting of the bucket.
+                        maxLength: 2048
+                        type: string
+                      onlyJson:
+                        description: Whether a document that is not JSON is rejected.
                         type: boolean
                       partitionBy:
                         description: |-
@@ -1396,6 +1475,13 @@ spec:
                         default: us-east-1
                         description: AWS region of the bucket.
                         type: string
+                      storageClass:
+                        description: Storage class of the files, such as `INTELLIGENT_TIERING`. Defaults to that of the store.
+                        maxLength: 64
+                        type: string
+                        x-kubernetes-validations:
+                        - message: storageClass needs a name such as STANDARD or INTELLIGENT_TIERING
+                          rule: self.matches('^[A-Z_]+$')
                       tls:
                         description: A private CA and a client certificate.
                         properties:
@@ -1428,6 +1514,8 @@ spec:
                     x-kubernetes-validations:
                     - message: 'columns requires format Parquet: set the format, or remove it'
                       rule: '!has(self.columns) || self.format == ''Parquet'''
+                    - message: 'keyTemplate replaces prefix, partitionBy and partitionByTime: remove them'
+                      rule: '!has(self.keyTemplate) || (!has(self.prefix) || self.prefix == '''') && !has(self.partitionBy) && !has(self.partitionByTime)'
                   sns:
                     description: A topic of Amazon SNS. Each record is a message. Delivery is at least once.
                     properties:
@@ -2015,7 +2103,7 @@ spec:
             - message: 'functions and streams get records unchanged: remove decode'
               rule: '!has(self.decode) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)'
             - message: 'mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it'
-              rule: '!has(self.mapping) || has(self.to.s3) && self.to.s3.format != ''Raw'' || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)'
+              rule: '!has(self.mapping) || has(self.to.s3) && !(self.to.s3.format in [''Raw'', ''Text'']) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)'
             - message: 'onFailure.stream must not be the stream that the pipe reads: name another stream'
               rule: '!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream'
           status:

@@ -94,6 +94,7 @@ def uses(name: str) -> dict[str, dict]:
         "postgresql": {"postgresql": {**database, "password": key}},
         "opensearch": {"opensearch": {"url": URL, "index": "index", "password": key}},
         "iceberg": {"iceberg": {"catalog": URL, "table": "web.clicks", "credentials": name}},
+        "keys for iceberg": {"iceberg": {"catalog": URL, "table": "web.clicks", "awsCredentials": name}},
         "redshift": {"redshift": {**database, "password": key, "staging": {"bucket": "bucket"}}},
         "staging": {"redshift": {**database, "staging": bucket}},
         "CA": {"postgresql": {**database, "tls": {"ca": key}}},
@@ -178,7 +179,18 @@ def test_an_iceberg_catalog_can_ask_for_the_role_of_the_workers(denial):
     for settings in ({}, {"credentials": "mine"}, {"properties": {"s3.access-key-id": "access"}}):
         assert "you need `use`" in create(denial, "tenant", iceberg(**settings))
     assert create(denial, "tenant", iceberg(properties=keys)) == ""
+    assert create(denial, "tenant", iceberg(awsCredentials="mine")) == ""
     assert create(denial, "tenant", {"to": {"opensearch": {"url": URL, "index": "index"}}}) == ""
+
+
+def test_a_gateway_writes_only_the_pipes_of_channels(denial, kubectl):
+    gateway = f"system:serviceaccount:{NAMESPACE}:anabranch-gateway"
+    kubectl("create", "rolebinding", "gateway", "--role=editor", f"--user={gateway}", f"--namespace={NAMESPACE}")
+    may = ("auth", "can-i", "create", "pipes", f"--as={gateway}", f"--namespace={NAMESPACE}")
+    kubectl.until("the role applies", lambda: "yes" in kubectl(*may))
+    assert [create(denial, gateway, uses("role")[use]) for use in ("s3", "keys for iceberg")] == ["", ""]
+    for spec in ({}, uses("role")["function: env"], uses("role")["s3"] | {"transform": {"image": "image"}}):
+        assert "not that of a channel" in create(denial, gateway, spec)
 
 
 def test_every_one_of_many_secrets_is_checked(denial):

@@ -113,7 +113,7 @@ PARTS = (
         "cluster",
         f"tools/setup/pytest.sh 2 cluster e2e --deselect {SECOND_CLUSTER}",
         Lane.CLUSTER,
-        (*KUBERNETES, "tests/e2e"),
+        (*KUBERNETES, "tests/e2e", "tests/pipes/channels.py", "docs/channels.md"),
         (*BUILT, "kubernetes"),
     ),
     Part("durability", "tools/setup/pytest.sh 4 durability", Lane.WAITING, (*SERVER, "tests/durability", "tests/bench"), BUILT),
@@ -138,7 +138,7 @@ PARTS = (
         "tools/setup/packages.sh pipes && tools/setup/packages.sh java && tools/setup/versitygw.sh && "
         "tools/setup/pytest.sh 3 pipes examples",
         Lane.WAITING,
-        (*SERVER, "tests/pipes", "tests/examples", "examples", "docs/pipe-apply.md"),
+        (*SERVER, "tests/pipes", "tests/examples", "examples", "docs/pipe-apply.md", "docs/channels.md"),
         BUILT,
     ),
     Part(

@@ -19,6 +19,7 @@ pub enum Decoding {
     Json,
     CloudWatchLogs,
     CloudWatchLogsMessages,
+    GlueSchemaRegistry,
 }
 
 /// Where a column takes its value from.

@@ -58,13 +58,20 @@ pub struct PipeTarget {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.columns) || self.format == 'Parquet'").message(refusal::COLUMNS_NEED_PARQUET))]
+#[x_kube(validation = Rule::new(
+    "!has(self.keyTemplate) || (!has(self.prefix) || self.prefix == '') && !has(self.partitionBy) && !has(self.partitionByTime)"
+)
+.message(refusal::KEY_TEMPLATE_ALONE))]
 pub struct S3Target {
     #[serde(flatten)]
     pub location: S3Location,
     /// Format of the files. `JsonLines`: each document is a line. `Parquet`: the fields of the documents become columns. `Raw`:
-    /// the bytes of the records, one after another.
+    /// the bytes of the records, one after another. `Text`: records in UTF-8, each with a line feed at its end.
     #[serde(default)]
     pub format: FileFormat,
+    /// Whether a document that is not JSON is rejected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_json: Option<bool>,
     /// The columns of Parquet files, such as `{id: bigint, sold: timestamp}`. The types are `boolean`, `int`, `bigint`, `float`,
     /// `double`, `decimal(10,2)`, `string`, `binary`, `date`, `timestamp`, `list<int>`, `map<string,int>` and
     /// `struct<a:int,b:string>`. A record that does not fit is rejected.
@@ -86,6 +93,16 @@ pub struct S3Target {
     /// Folders by time, within those of `partitionBy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_by_time: Option<TimePartition>,
+    /// The key of each file, in place of `prefix` and the folders, such as `clicks/!{yyyy}/!{MM}/!{dd}/!{HH}!{mm}!{extension}`. The
+    /// time is that of the batch, in UTC. The pipe adds a unique suffix before the extension.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 4096))]
+    pub key_template: Option<String>,
+    /// Storage class of the files, such as `INTELLIGENT_TIERING`. Defaults to that of the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    #[x_kube(validation = Rule::new("self.matches('^[A-Z_]+$')").message(refusal::STORAGE_CLASS))]
+    pub storage_class: Option<String>,
 }
 
 /// A table of Apache Iceberg.
@@ -96,8 +113,8 @@ pub struct IcebergTarget {
     #[schemars(length(max = 2048))]
     #[x_kube(validation = Rule::new("self.matches('^https?://.+')").message(refusal::TARGET_URL))]
     pub catalog: String,
-    /// Name of the table with its namespace, such as `web.clicks`. The table must exist. The fields of each record, a JSON object,
-    /// are written to the columns with the same names.
+    /// Name of the table with its namespace, such as `web.clicks`. Without `create`, the table must exist. The fields of each
+    /// record, a JSON object, are written to the columns with the same names.
     #[schemars(length(min = 3, max = 255))]
     #[x_kube(validation = Rule::new("self.matches('^[^.]+([.][^.]+)+$')").message(refusal::ICEBERG_TABLE))]
     pub table: String,
@@ -108,9 +125,47 @@ pub struct IcebergTarget {
     /// `s3.secret-access-key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,
+    /// Name of a Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, for when neither the properties nor the catalog have
+    /// keys. Defaults to the AWS identity of the workers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aws_credentials: Option<String>,
     /// A private CA and a client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TargetTls>,
+    /// Compression of the Parquet files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<TableCompression>,
+    /// Creates the table and its namespace if they are missing, and rejects the records that violate the schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create: Option<NewTable>,
+}
+
+/// A table that the pipe creates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NewTable {
+    /// The text of a JSON Schema of draft 4 or 7. Each of its properties becomes a column.
+    #[schemars(length(min = 2, max = 170_000))]
+    pub schema: String,
+    /// A property with the format `date-time`. The table is partitioned by its hour, and records without it are rejected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 255))]
+    pub partition_by_hour: Option<String>,
+    /// Stored in the table's property `anabranch.owner`. If set, the pipe writes to no table with another value or without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 255))]
+    pub owner: Option<String>,
+}
+
+/// Compression of the Parquet files of a table: `Zstd`, `Snappy` or `None`. Defaults to `Zstd`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TableCompression {
+    /// Smaller.
+    Zstd,
+    /// Readable by older tools.
+    Snappy,
+    /// No compression.
+    None,
 }
 
 /// A table in Amazon Redshift.
@@ -164,6 +219,14 @@ pub struct S3Location {
     /// A private CA and a client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TargetTls>,
+    /// ID of the AWS account that must own the bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 12))]
+    pub expected_owner: Option<String>,
+    /// ARN of the KMS key with which the store encrypts the files. Defaults to the setting of the bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 2048))]
+    pub kms_key: Option<String>,
 }
 
 impl S3Location {
@@ -188,9 +251,19 @@ pub enum FileFormat {
     Parquet,
     /// The bytes of the records.
     Raw,
+    /// Each record is text, and ends with a line feed.
+    Text,
 }
 
-/// Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines`, `Zstd` for `Parquet`, and `None` for `Raw`.
+impl FileFormat {
+    /// Whether the files have the records as they are, and not their documents.
+    pub fn keeps_bytes(self) -> bool {
+        matches!(self, Self::Raw | Self::Text)
+    }
+}
+
+/// Compression of files: `Gzip`, `Zstd` or `None`. Defaults to `Gzip` for `JsonLines` and `Text`, `Zstd` for `Parquet`, and `None`
+/// for `Raw`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Compression {
     /// Readable by every tool.

@@ -16,6 +16,7 @@ mod adopt_orphans;
 mod archives;
 mod bucket_state;
 mod cached;
+mod channel_pipes;
 mod client;
 mod create_stream;
 mod deadline;
@@ -71,6 +72,7 @@ pub use bucket_state::{
     BucketState, BucketStateError, BucketStates, RestoreRequest, RunningRestore,
 };
 pub use cached::CatalogObjects;
+pub use channel_pipes::ChannelPipes;
 pub use error_text::with_causes;
 use futures_util::future::BoxFuture;
 pub use issuer_keys::issuer_keys;

@@ -251,7 +251,7 @@ impl PipeCatalog for Pipes {
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn catalog_error(error: kube::Error) -> PipeCatalogError {
+pub(crate) fn catalog_error(error: kube::Error) -> PipeCatalogError {
     let text = with_causes(&error);
     match error {
         kube::Error::Api(it) if matches!(it.code, 400..=404 | 422) => {
@@ -292,7 +292,7 @@ fn latest_applied_at(pipe: &Pipe) -> Option<i64> {
 }
 
 /// Binary entries are left out.
-fn text_entries(secret: Secret) -> BTreeMap<String, String> {
+pub(crate) fn text_entries(secret: Secret) -> BTreeMap<String, String> {
     let data = secret.data.into_iter().flatten();
     let text = data.filter_map(|(key, bytes)| Some((key, String::from_utf8(bytes.0).ok()?)));
     text.collect()

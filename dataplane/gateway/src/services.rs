@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_catalog::pipes::PipeCatalog;
+use anabranch_channels::Channels;
 use anabranch_consumers::{ConsumerLag, LagCache, measure};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
@@ -26,6 +27,8 @@ pub struct Services {
     pub catalog: Arc<dyn Catalog>,
     /// The pipes of a single server. `None` in a cluster, where the admission policy has to see the author of a pipe.
     pub pipes: Option<Arc<dyn PipeCatalog>>,
+    /// `None` if the installation has turned channels off.
+    pub channels: Option<Arc<Channels>>,
     /// The open `SubscribeToShard` streams of this process.
     pub subscriptions: Arc<Subscriptions>,
     /// Encrypts and decrypts shard iterators, page tokens and receipt handles.

@@ -1,6 +1,7 @@
 //! What a pipe does and what is wrong, for its status, the log and the command line.
 
 mod fill;
+mod starts;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 
 use self::fill::Fill;
+use self::starts::Starts;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
 use crate::spread::Load;
@@ -23,6 +25,7 @@ use crate::stored::ShareReport;
 pub struct PipeReport {
     facts: Mutex<Facts>,
     pub(crate) letters: LetterClock,
+    pub(crate) starts: Starts,
 }
 
 #[derive(Debug, Default)]
@@ -151,20 +154,6 @@ impl PipeHealth {
     pub fn is_ready(&self) -> bool {
         matches!(self.phase, PipePhase::Running | PipePhase::Paused)
     }
-
-    pub(crate) fn stored(self, configured: &ConfiguredPipe) -> StoredPipeHealth {
-        StoredPipeHealth {
-            stream: configured.pipe.stream.clone(),
-            target: configured.target_name().to_owned(),
-            is_ready: self.is_ready(),
-            is_starting: self.phase == PipePhase::Starting,
-            state: self.state,
-            rate: self.rate,
-            last_error: self.last_error,
-            blocked: self.blocked,
-            unmapped: self.unmapped_fields,
-        }
-    }
 }
 
 /// A refusal is reported if it lasts longer than this. Halving a batch often ends it.
@@ -196,6 +185,22 @@ impl PipeReport {
         let mut facts = self.lock();
         (facts.problem, facts.is_paused, facts.has_started) = (None, false, true);
         facts.fill = Fill::since(Instant::now(), window);
+    }
+
+    pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
+        let health = self.health();
+        StoredPipeHealth {
+            stream: configured.pipe.stream.clone(),
+            target: configured.target_name().to_owned(),
+            is_ready: health.is_ready(),
+            is_starting: health.phase == PipePhase::Starting,
+            state: health.state,
+            rate: health.rate,
+            last_error: health.last_error,
+            blocked: health.blocked,
+            unmapped: health.unmapped_fields,
+            starts: self.starts.of(&configured.pipe),
+        }
     }
 
     pub fn role(&self) -> PipeRole {

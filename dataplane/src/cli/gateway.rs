@@ -86,6 +86,10 @@ pub(super) struct GatewayArgs {
     /// Follow the operator's reports on the backup: show them in the status, and refuse puts after a restore elsewhere
     #[arg(long, env = "ANABRANCH_FOLLOW_BACKUP")]
     follow_backup: bool,
+
+    /// Offer the operations of channels. The gateway needs the permission to write Pipe objects
+    #[arg(long, env = "ANABRANCH_CHANNELS")]
+    channels: bool,
 }
 
 #[derive(Debug, Args)]
@@ -137,6 +141,7 @@ pub(super) fn run(args: GatewayArgs) -> Result<Outcome, Failure> {
         state_dir: args.state_dir,
         token_key_file: args.token_key_file,
         follows_backup: args.follow_backup,
+        channels: args.channels,
         generate_token_key: args.generate_token_key,
         generate_credentials: args.generate_credentials,
         web_identity: args.access.web_identity(),

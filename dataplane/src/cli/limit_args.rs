@@ -117,6 +117,10 @@ pub(super) struct LimitArgs {
     /// Maximum record size for streams created without MaxRecordSizeInKiB, 1024 to 10240 [AWS: 1024]
     #[arg(long, value_name = "KIB|off", env = "ANABRANCH_NEW_STREAM_RECORD_KIB", value_parser = parse_record_kib)]
     new_stream_record_kib: Option<LimitSetting<u32>>,
+
+    /// The least DataFreshnessInSeconds of a channel, 1 to 300 [AWS: 300]
+    #[arg(long, value_name = "SECONDS", env = "ANABRANCH_CHANNEL_FRESHNESS_MIN", value_parser = clap::value_parser!(i32).range(1..=300))]
+    channel_freshness_min: Option<i32>,
 }
 
 impl LimitArgs {
@@ -147,6 +151,7 @@ impl LimitArgs {
             get_records_count: self.get_records_count,
             get_records_bytes: self.get_records_bytes,
             new_stream_record_kib: self.new_stream_record_kib,
+            channel_freshness_min: self.channel_freshness_min,
         }
     }
 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_catalog_kube::{
-    BucketStates, CatalogConfig, CatalogObjects, Client, KubernetesCatalog, NewStreamDefaults,
-    Role, TokenReviews,
+    BucketStates, CatalogConfig, CatalogObjects, ChannelPipes, Client, KubernetesCatalog,
+    NewStreamDefaults, Role, TokenReviews,
 };
+use anabranch_channels::Channels;
 use anabranch_console::TokenReviewer;
 use anabranch_domain::access::Caller;
 use anabranch_gateway::{
@@ -220,6 +221,7 @@ async fn services(
         ),
         catalog: Arc::clone(catalog) as Arc<dyn Catalog>,
         pipes: None,
+        channels: options.channels.then(|| channels(options, client, process)),
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
         token_key,
         states: Arc::clone(&shards) as Arc<dyn StateClient>,
@@ -235,6 +237,13 @@ async fn services(
         calls: call_rates(&options.limits),
         put_time_limit: PUT_TIME_LIMIT,
     }))
+}
+
+fn channels(options: &GatewayOptions, client: &Client, process: &Process) -> Arc<Channels> {
+    let pipes = Arc::new(ChannelPipes::new(client, &options.cluster.namespace));
+    let followed = Arc::clone(&pipes);
+    process.spawn_background(async move { followed.follow().await });
+    Channels::new(pipes, options.limits.channel_freshness_min)
 }
 
 fn pages(options: &GatewayOptions, gateway: &Arc<Gateway>) -> AdminPages {

@@ -55,6 +55,8 @@ pub struct GatewayOptions {
     pub generate_credentials: Option<String>,
     /// Whether the installation has a bucket.
     pub follows_backup: bool,
+    /// Whether the gateway offers channels, and may write their pipes.
+    pub channels: bool,
     pub web_identity: WebIdentityOptions,
     /// Whether clients can use the DynamoDB API.
     pub tables: bool,

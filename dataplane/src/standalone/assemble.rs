@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_catalog::pipes::{LocalPipeCatalog, PipeCatalog};
 use anabranch_catalog::{Catalog as _, LocalCatalog};
+use anabranch_channels::Channels;
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::Manifests;
 use anabranch_domain::catalog::{Account, Snapshot};
@@ -161,6 +162,10 @@ pub(super) async fn assemble_on(
         ),
         catalog,
         pipes: Some(Arc::clone(&pipes) as Arc<dyn PipeCatalog>),
+        channels: Some(Channels::new(
+            Arc::clone(&pipes) as _,
+            options.limits.channel_freshness_min,
+        )),
         subscriptions: Subscriptions::new(options.bounds.subscriptions),
         token_key: Arc::new(token_key(&*store, &*entropy).await?.into()),
         keys,

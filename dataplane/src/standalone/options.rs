@@ -156,6 +156,8 @@ pub struct LimitOptions {
     pub consumers_per_stream: Option<LimitSetting<u32>>,
     /// Enhanced fan-out consumers per on-demand stream, in an account with a billing commitment (AWS: 50).
     pub consumers_per_advantage_stream: Option<LimitSetting<u32>>,
+    /// The least `DataFreshnessInSeconds` of a channel (AWS: 300).
+    pub channel_freshness_min: Option<i32>,
     /// Records in one `PutRecords` call (AWS: 500).
     pub put_records_count: Option<LimitSetting<u32>>,
     /// Bytes of data in one `PutRecords` call (AWS: 10 MiB).

@@ -124,6 +124,7 @@ fn unreadable(error: &Unreadable) -> StoredPipeHealth {
         last_error: None,
         blocked: None,
         unmapped: None,
+        starts: None,
     }
 }
 

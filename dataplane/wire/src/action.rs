@@ -120,9 +120,16 @@ impl Action {
         self.name().contains("Queue") || self.is_channel()
     }
 
-    /// Whether the operation belongs to channels, which this server does not offer.
-    pub fn is_channel(self) -> bool {
-        self.name().contains("Channel")
+    /// Whether the operation belongs to channels.
+    pub const fn is_channel(self) -> bool {
+        matches!(
+            self,
+            Self::CreateChannel
+                | Self::DeleteChannel
+                | Self::DescribeChannel
+                | Self::ListChannels
+                | Self::UpdateChannel
+        )
     }
 
     /// Whether the operation receives, acknowledges or restores records of a queue, or changes their visibility.

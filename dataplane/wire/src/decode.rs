@@ -28,13 +28,7 @@ pub fn decode_within(
     body: &Bytes,
     bounds: Bounds,
 ) -> Result<Request, ApiError> {
-    let Some(table) = schema::input(action) else {
-        return if is_well_formed(codec, body) {
-            Ok(Request::NotEnabled(action))
-        } else {
-            Err(MALFORMED)
-        };
-    };
+    let table = schema::input(action);
     let members = typed_decode::read(table, codec, body).map_err(|error| match error {
         TypedDecodeError::Malformed => MALFORMED,
         TypedDecodeError::WrongType(text) => ApiError::new(ErrorKind::SerializationException, text),

@@ -115,6 +115,35 @@ pub struct StoredPipeHealth {
     /// A sentence about the fields that had no column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmapped: Option<String>,
+    /// Only for the pipe of a channel.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub starts: Option<PipeStarts>,
+}
+
+/// How the starts of a pipe have ended, by the revisions of its spec. It outlasts the worker.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PipeStarts {
+    /// The revision that has last started.
+    pub started: Option<String>,
+    /// A revision that has failed to start since then, and cannot start until a person acts.
+    pub failed: Option<FailedStart>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedStart {
+    pub revision: String,
+    /// Quotes no record.
+    pub reason: String,
+}
+
+impl PipeStarts {
+    /// Whether any revision of the channel has started. A revision is `ID/NUMBER`.
+    pub fn has_started_channel_of(&self, revision: &str) -> bool {
+        let started = self.started.as_deref();
+        started.is_some_and(|it| it.split('/').next() == revision.split('/').next())
+    }
 }
 
 /// The [`StoredPipeHealth::state`] of a pipe until all its shards are read.

@@ -16,10 +16,9 @@ macro_rules! requests {
     ($($action:ident: $input:ident => $output:tt,)*) => {
         /// A checked request; one variant per operation.
         #[derive(Debug, Clone, PartialEq)]
+        #[allow(clippy::large_enum_variant, reason = "a call has one, and no list holds them")]
         pub enum Request {
             $($action($input),)*
-            /// An operation of channels. AWS has it, this server does not offer it.
-            NotEnabled(Action),
         }
 
         $(
@@ -39,7 +38,6 @@ macro_rules! requests {
             pub const fn action(&self) -> Action {
                 match self {
                     $(Request::$action(_) => Action::$action,)*
-                    Request::NotEnabled(action) => *action,
                 }
             }
 
@@ -51,7 +49,6 @@ macro_rules! requests {
             ) -> Result<Request, SchemaMismatch> {
                 match action {
                     $(Action::$action => $input::from_wire(members, body).map(Request::$action),)*
-                    action => Ok(Request::NotEnabled(action)),
                 }
             }
 
@@ -59,33 +56,29 @@ macro_rules! requests {
             pub fn text(&self, member: &str) -> Option<&str> {
                 match self {
                     $(Request::$action(input) => input.text(member),)*
-                    Request::NotEnabled(_) => None,
                 }
             }
 
         }
 
-        /// Serializes the request as a client sends it. An operation that is not offered becomes an empty document.
+        /// Serializes the request as a client sends it.
         impl serde::Serialize for Request {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 match self {
                     $(Request::$action(input) => input.serialize(serializer),)*
-                    Request::NotEnabled(_) => serializer.collect_map::<&str, &str, _>([]),
                 }
             }
         }
 
-        pub(crate) fn input_structure(action: Action) -> Option<&'static Structure> {
+        pub(crate) fn input_structure(action: Action) -> &'static Structure {
             match action {
-                $(Action::$action => Some($input::structure()),)*
-                _ => None,
+                $(Action::$action => $input::structure(),)*
             }
         }
 
         pub(crate) fn output_structure(action: Action) -> Option<&'static Structure> {
             match action {
                 $(Action::$action => <$output as OptionalTable>::table(),)*
-                _ => None,
             }
         }
     };
@@ -95,14 +88,17 @@ requests! {
     AcknowledgeDeadLetterQueueRecords: AcknowledgeDeadLetterQueueRecordsInput => AcknowledgeDeadLetterQueueRecordsOutput,
     AcknowledgeQueueRecords: AcknowledgeQueueRecordsInput => AcknowledgeQueueRecordsOutput,
     AddTagsToStream: AddTagsToStreamInput => (),
+    CreateChannel: CreateChannelInput => CreateChannelOutput,
     CreateQueue: CreateQueueInput => CreateQueueOutput,
     CreateStream: CreateStreamInput => (),
     DecreaseStreamRetentionPeriod: DecreaseStreamRetentionPeriodInput => (),
+    DeleteChannel: DeleteChannelInput => (),
     DeleteQueue: DeleteQueueInput => (),
     DeleteResourcePolicy: DeleteResourcePolicyInput => (),
     DeleteStream: DeleteStreamInput => (),
     DeregisterStreamConsumer: DeregisterStreamConsumerInput => (),
     DescribeAccountSettings: DescribeAccountSettingsInput => DescribeAccountSettingsOutput,
+    DescribeChannel: DescribeChannelInput => DescribeChannelOutput,
     DescribeLimits: DescribeLimitsInput => DescribeLimitsOutput,
     DescribeQueue: DescribeQueueInput => DescribeQueueOutput,
     DescribeStream: DescribeStreamInput => DescribeStreamOutput,
@@ -114,6 +110,7 @@ requests! {
     GetResourcePolicy: GetResourcePolicyInput => GetResourcePolicyOutput,
     GetShardIterator: GetShardIteratorInput => GetShardIteratorOutput,
     IncreaseStreamRetentionPeriod: IncreaseStreamRetentionPeriodInput => (),
+    ListChannels: ListChannelsInput => ListChannelsOutput,
     ListQueues: ListQueuesInput => ListQueuesOutput,
     ListShards: ListShardsInput => ListShardsOutput,
     ListStreamConsumers: ListStreamConsumersInput => ListStreamConsumersOutput,
@@ -136,6 +133,7 @@ requests! {
     TagResource: TagResourceInput => (),
     UntagResource: UntagResourceInput => (),
     UpdateAccountSettings: UpdateAccountSettingsInput => UpdateAccountSettingsOutput,
+    UpdateChannel: UpdateChannelInput => UpdateChannelOutput,
     UpdateDeadLetterQueueRecordsVisibility: UpdateDeadLetterQueueRecordsVisibilityInput => UpdateDeadLetterQueueRecordsVisibilityOutput,
     UpdateMaxRecordSize: UpdateMaxRecordSizeInput => (),
     UpdateQueue: UpdateQueueInput => UpdateQueueOutput,

@@ -46,8 +46,8 @@ pub trait Operation: Structured {
     type Output;
 }
 
-/// The table of an operation's request; `None` if this server does not offer the operation.
-pub fn input(action: Action) -> Option<&'static Structure> {
+/// The table of an operation's request.
+pub fn input(action: Action) -> &'static Structure {
     crate::request::input_structure(action)
 }
 

@@ -1,4 +1,4 @@
-//! The requests and responses of the offered operations, one file per operation, and their common structures.
+//! The requests and responses of the operations, one file per operation, and their common structures.
 //!
 //! `structure!` generates each struct, its schema table and its conversions. Values are kept as sent: the domain crate
 //! parses names, ARNs and numbers. All `stream_id` members are reserved by AWS; the server accepts and ignores them.
@@ -6,16 +6,20 @@
 mod acknowledge_dead_letter_queue_records;
 mod acknowledge_queue_records;
 mod add_tags_to_stream;
+mod channel_description;
 mod child_shard;
 mod consumer;
+mod create_channel;
 mod create_queue;
 mod create_stream;
 mod decrease_stream_retention_period;
+mod delete_channel;
 mod delete_queue;
 mod delete_resource_policy;
 mod delete_stream;
 mod deregister_stream_consumer;
 mod describe_account_settings;
+mod describe_channel;
 mod describe_limits;
 mod describe_queue;
 mod describe_stream;
@@ -30,6 +34,7 @@ mod get_resource_policy;
 mod get_shard_iterator;
 mod hash_key_range;
 mod increase_stream_retention_period;
+mod list_channels;
 mod list_queues;
 mod list_shards;
 mod list_stream_consumers;
@@ -59,6 +64,7 @@ mod tag;
 mod tag_resource;
 mod untag_resource;
 mod update_account_settings;
+mod update_channel;
 mod update_dead_letter_queue_records_visibility;
 mod update_max_record_size;
 mod update_queue;
@@ -79,16 +85,28 @@ pub use acknowledge_queue_records::{
     AcknowledgeQueueRecordsRequestEntry, AcknowledgeQueueRecordsResultEntry,
 };
 pub use add_tags_to_stream::AddTagsToStreamInput;
+pub use channel_description::{
+    ChannelDescription, ChannelEncryptionConfiguration, ChannelLoggingConfiguration,
+    ChannelStreamDescription, CloudWatchLogs, DeadLetterQueueS3Configuration, PartitionField,
+    PartitionSpec, RecordConfiguration, S3DestinationDescription, S3StorageConfiguration,
+    S3TablesConfiguration, S3TablesDestinationDescription,
+};
 pub use child_shard::ChildShard;
 pub use consumer::Consumer;
+pub use create_channel::{
+    ChannelStreamConfiguration, CreateChannelInput, CreateChannelOutput,
+    S3DestinationConfiguration, S3TablesDestinationConfiguration,
+};
 pub use create_queue::{CreateQueueInput, CreateQueueOutput};
 pub use create_stream::CreateStreamInput;
 pub use decrease_stream_retention_period::DecreaseStreamRetentionPeriodInput;
+pub use delete_channel::DeleteChannelInput;
 pub use delete_queue::DeleteQueueInput;
 pub use delete_resource_policy::DeleteResourcePolicyInput;
 pub use delete_stream::DeleteStreamInput;
 pub use deregister_stream_consumer::DeregisterStreamConsumerInput;
 pub use describe_account_settings::{DescribeAccountSettingsInput, DescribeAccountSettingsOutput};
+pub use describe_channel::{DescribeChannelInput, DescribeChannelOutput};
 pub use describe_limits::{DescribeLimitsInput, DescribeLimitsOutput};
 pub use describe_queue::{DescribeQueueInput, DescribeQueueOutput};
 pub use describe_stream::{DescribeStreamInput, DescribeStreamOutput, StreamDescription};
@@ -107,6 +125,9 @@ pub use get_resource_policy::{GetResourcePolicyInput, GetResourcePolicyOutput};
 pub use get_shard_iterator::{GetShardIteratorInput, GetShardIteratorOutput};
 pub use hash_key_range::HashKeyRange;
 pub use increase_stream_retention_period::IncreaseStreamRetentionPeriodInput;
+pub use list_channels::{
+    ChannelStreamIdentifier, ChannelSummary, ListChannelsInput, ListChannelsOutput, StreamFilter,
+};
 pub use list_queues::{
     ListQueuesInput, ListQueuesOutput, QueueStreamFilter, QueueStreamIdentifier, QueueSummary,
 };
@@ -151,6 +172,10 @@ pub use untag_resource::UntagResourceInput;
 pub use update_account_settings::{
     MinimumThroughputBillingCommitmentInput, UpdateAccountSettingsInput,
     UpdateAccountSettingsOutput,
+};
+pub use update_channel::{
+    ChannelLoggingUpdateInput, CloudWatchLogsUpdateInput, S3DestinationUpdateInput,
+    S3TablesDestinationUpdateInput, UpdateChannelInput, UpdateChannelOutput,
 };
 pub use update_dead_letter_queue_records_visibility::{
     UpdateDeadLetterQueueRecordsVisibilityErrorEntry, UpdateDeadLetterQueueRecordsVisibilityInput,

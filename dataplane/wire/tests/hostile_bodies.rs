@@ -23,13 +23,8 @@ fn decode_bytes(action: Action, codec: Codec, body: impl Into<Bytes>) -> Result<
 
 /// The bytes of a valid request with some changes.
 fn mutated(codec: Codec) -> impl Strategy<Value = (Action, Vec<u8>)> {
-    let offered: Vec<_> = Action::ALL
-        .iter()
-        .copied()
-        .filter(|action| schema::input(*action).is_some())
-        .collect();
-    let valid = proptest::sample::select(offered).prop_flat_map(move |action| {
-        let table = schema::input(action).expect("only offered ones are selected");
+    let valid = proptest::sample::select(Action::ALL).prop_flat_map(move |action| {
+        let table = schema::input(action);
         documents::structure(table).prop_map(move |document| {
             let request = decode_bytes(action, Codec::Json, document.to_string())
                 .expect("the schema table allows the document");

@@ -48,11 +48,7 @@ fn every_operation_of_the_model_is_covered() {
             comparison.differs(format!("{name} unknown operation"));
             continue;
         };
-        if action.is_channel() {
-            assert!(schema::input(action).is_none(), "{name} is not offered");
-            continue;
-        }
-        comparison.structure(operation.input, schema::input(action));
+        comparison.structure(operation.input, Some(schema::input(action)));
         // A subscription returns a stream of events. The table describes one event.
         let output = if name == "SubscribeToShard" {
             Some("SubscribeToShardEvent")

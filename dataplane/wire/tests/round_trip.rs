@@ -29,9 +29,7 @@ fn parsed(json: &[u8]) -> Value {
 #[test]
 fn requests_round_trip_through_both_codecs() {
     for &action in Action::ALL {
-        let Some(table) = schema::input(action) else {
-            continue;
-        };
+        let table = schema::input(action);
         let law = |document: Value| {
             let request = decode(action, Codec::Json, &Bytes::from(document.to_string()))
                 .expect("the schema table allows the document");

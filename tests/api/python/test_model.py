@@ -13,8 +13,7 @@ from harness import kinesis as k
 
 SESSION = boto3.session.Session()
 MODEL = SESSION.client("kinesis", region_name="us-east-1", aws_access_key_id="a", aws_secret_access_key="b").meta.service_model
-NOT_HERE = re.compile("Channel")
-ACTIONS = sorted(name for name in MODEL.operation_names if not NOT_HERE.search(name))
+ACTIONS = sorted(MODEL.operation_names)
 
 ARN = k.stream_arn("no-such")
 VALID = {
@@ -24,12 +23,14 @@ VALID = {
     "PartitionKey": "a", "Data": "ZA==", "NewStartingHashKey": "1", "ShardToSplit": "0", "ShardToMerge": "0",
     "AdjacentShardToMerge": "1", "ShardIterator": "i", "Policy": "{}", "Tags": {"a": "b"}, "TagKeys": ["a"],
     "ExplicitHashKey": "1", "SequenceNumberForOrdering": "1", "StartingSequenceNumber": "1", "SequenceNumber": "1",
+    "ChannelARN": ARN.replace(":stream/", ":channel/"), "ServiceExecutionRoleARN": "arn:aws:iam::000000000000:role/r",
+    "BucketARN": "arn:aws:s3:::bucket", "ExpectedBucketOwner": "000000000000",
+    "TableBucketARN": "arn:aws:s3tables:us-east-1:000000000000:bucket/bucket",
 }  # fmt: skip
-REQUIRED_IN = {"DeadLetterConfiguration": {"TargetType": "BUILT_IN"}}
 
 
-def test_52_operations_are_expected():
-    assert len(ACTIONS) == 52, "the model has other operations than this release knows: cover or list them"
+def test_57_operations_are_expected():
+    assert len(ACTIONS) == 57, "the model has other operations than this release knows: cover or list them"
 
 
 def valid(name, shape):
@@ -72,16 +73,17 @@ def members(shape, path=(), request_path=()):
             yield from members(member.member, (*here, "1", "member"), (*there, 0))
 
 
-def with_member(request, path, value):
-    """The request with one member set, its parents filled in."""
-    target = request
-    for step, following in zip(path[:-1], path[1:], strict=True):
-        if isinstance(target, dict):
-            target = target.setdefault(step, [] if following == 0 else dict(REQUIRED_IN.get(step, {})))
+def with_member(action, path, value):
+    """A valid request with one member set, its parents filled in."""
+    request = target = base(action)
+    shape = MODEL.operation_model(action).input_shape
+    for step in path[:-1]:
+        if isinstance(step, str):
+            shape = shape.members[step]
+            target.setdefault(step, valid(step, shape))
         else:
-            if not target:
-                target.append({})
-            target = target[step]
+            shape = shape.member
+        target = target[step]
     if value is None:
         target.pop(path[-1], None)
     else:
@@ -101,7 +103,7 @@ def violations(shape):
         if "enum" in limits:
             yield "WILD", "Member must satisfy enum value set: ["
         elif "pattern" in limits:
-            yield "!", "Member must satisfy regular expression pattern: "
+            yield "*" if re.fullmatch(limits["pattern"], "*") is None else "#", "Member must satisfy regular expression pattern: "
         if "max" in limits and "pattern" not in limits and limits["max"] < 100_000:
             yield "x" * (limits["max"] + 1), f"Member must have length less than or equal to {limits['max']}"
         if limits.get("min", 0) > 0 and "pattern" not in limits:
@@ -134,7 +136,7 @@ def cases():
 
 @pytest.mark.parametrize(("action", "path", "request_path", "value", "constraint"), list(cases()))
 def test_each_constraint_is_enforced_in_awss_words(wire, action, path, request_path, value, constraint):
-    status, kind, text = wire.json(action, with_member(base(action), request_path, value)).error
+    status, kind, text = wire.json(action, with_member(action, request_path, value)).error
     assert (status, kind) == (400, "ValidationException"), text
     assert re.match(r"\d+ validation errors? detected: ", text)
     assert f"at '{path}' failed to satisfy constraint: {constraint}" in text
@@ -172,7 +174,7 @@ RECORDED = [("RetentionPeriodHours", 0), ("ShardCount", 2**31 - 1)]
 
 @pytest.mark.parametrize(("action", "request_path", "value"), list(extreme_cases()))
 def test_no_constraint_is_stricter_than_the_model(wire, action, request_path, value):
-    request = with_member(base(action), request_path, value)
+    request = with_member(action, request_path, value)
     answer = wire.json(action, request)
     if action == "CreateStream":
         wire.json("DeleteStream", {"StreamName": request["StreamName"]})
@@ -224,7 +226,7 @@ def required_cases():
 
 @pytest.mark.parametrize(("action", "path", "request_path"), list(required_cases()))
 def test_each_required_member_is_missed(wire, action, path, request_path):
-    status, kind, text = wire.json(action, with_member(base(action), request_path, None)).error
+    status, kind, text = wire.json(action, with_member(action, request_path, None)).error
     assert (status, kind) == (400, "ValidationException"), text
     assert f"Value null at '{path}' failed to satisfy constraint: Member must not be null" in text
 
@@ -252,7 +254,7 @@ def type_cases():
 
 @pytest.mark.parametrize(("action", "request_path", "value", "text"), list(type_cases()))
 def test_each_member_of_a_wrong_type_is_a_serialization_error(wire, action, request_path, value, text):
-    assert wire.json(action, with_member(base(action), request_path, value)).error == (400, "SerializationException", text)
+    assert wire.json(action, with_member(action, request_path, value)).error == (400, "SerializationException", text)
 
 
 @pytest.mark.parametrize("action", ACTIONS)

@@ -276,11 +276,11 @@ def test_deeply_nested_documents_do_no_harm(wire, server):
     assert server.running()
 
 
-@pytest.mark.parametrize("action", ["CreateChannel", "DeleteChannel", "DescribeChannel", "ListChannels", "UpdateChannel"])
-def test_channels_are_not_enabled(wire, action):
+@pytest.mark.parametrize("action", ["DeleteChannel", "DescribeChannel", "UpdateChannel"])
+def test_an_unknown_channel_is_not_found(wire, action):
+    arn = "arn:aws:kinesis:us-east-1:000000000000:channel/no-such"
     for codec in (wire.json, wire.cbor):
-        message = f"{action} is not enabled for this account in this region."
-        assert codec(action, {}).error == (400, "InvalidArgumentException", message)
+        assert codec(action, {"ChannelARN": arn}).error == (400, "ResourceNotFoundException", f"Channel {arn} not found.")
 
 
 ON_A_QUEUE = [

@@ -579,6 +579,10 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
+  # The pipes of channels. The admission policy allows a gateway no other targets.
+  - apiGroups: [anabranch.dev]
+    resources: [pipes]
+    verbs: [list, watch, create, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
     verbs: [patch]
@@ -1212,6 +1216,7 @@ spec:
             - {name: ANABRANCH_LOG_FORMAT, value: text}
             - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
+            - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}

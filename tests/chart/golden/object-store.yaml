@@ -366,6 +366,10 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
+  # The pipes of channels. The admission policy allows a gateway no other targets.
+  - apiGroups: [anabranch.dev]
+    resources: [pipes]
+    verbs: [list, watch, create, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
     verbs: [patch]
@@ -1002,6 +1006,7 @@ spec:
             - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_FOLLOW_BACKUP, value: "true"}
+            - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
@@ -1444,13 +1449,14 @@ spec:
         || (has(variables.target.staging) && !has(variables.target.staging.credentials))
         || (has(variables.target.aws) && !has(variables.target.aws.credentials))
         || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
-        || ('iceberg' in variables.spec.to
+        || ('iceberg' in variables.spec.to && !has(variables.target.awsCredentials)
         && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
     # The same fields as `DesiredPipe::secret_names`, and those of the function.
     - name: secrets
       expression: >-
         [variables.target.?password.name, variables.target.?accessKey.name, variables.target.?apiKey.name, variables.target.?urlFrom.name]
         .map(it, string(it.orValue('')))
+        + [string(variables.target.?awsCredentials.orValue(''))]
         + variables.connections.map(it, string(it.?credentials.orValue('')))
         + variables.connections.map(it, string(it.?tls.ca.name.orValue('')))
         + variables.connections.map(it, string(it.?tls.clientCertificate.orValue('')))
@@ -1499,6 +1505,11 @@ spec:
     - {name: unchecked15, expression: "variables.unchecked14.filter(it, it != variables.unchecked14[0])"}
     - {name: unchecked16, expression: "variables.unchecked15.filter(it, it != variables.unchecked15[0])"}
   validations:
+    - reason: Forbidden
+      expression: >-
+        request.userInfo.username != 'system:serviceaccount:kinesis:anabranch-gateway'
+        || ('s3' in variables.spec.to || 'iceberg' in variables.spec.to) && !has(variables.spec.transform)
+      message: "the pipe is not that of a channel: a gateway may write only pipes to s3 and iceberg, without a transform"
     - reason: Forbidden
       expression: variables.readsAllSecrets || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.stream).check('get').allowed()
       messageExpression: >-

@@ -518,6 +518,10 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
+  # The pipes of channels. The admission policy allows a gateway no other targets.
+  - apiGroups: [anabranch.dev]
+    resources: [pipes]
+    verbs: [list, watch, create, update, delete]
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
     verbs: [patch]
@@ -1043,6 +1047,7 @@ spec:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
             - {name: MALLOC_ARENA_MAX, value: "4"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
+            - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
             - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
             - {name: ANABRANCH_ENCRYPTION_KEYS, value: /etc/anabranch/keys/encryption-keys.yaml}

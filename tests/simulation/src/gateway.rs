@@ -96,6 +96,7 @@ impl Gateway {
             ),
             catalog: catalog as Arc<dyn Catalog>,
             pipes: None,
+            channels: None,
             subscriptions: Subscriptions::new(16),
             // Shared by all gateways, so that an iterator works with each of them.
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),

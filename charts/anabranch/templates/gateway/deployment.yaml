@@ -84,6 +84,9 @@ spec:
             {{- if include "anabranch.objectStore" . }}
             - {name: ANABRANCH_FOLLOW_BACKUP, value: "true"}
             {{- end }}
+            {{- if dig "channels" true .Values.gateway }}
+            - {name: ANABRANCH_CHANNELS, value: "true"}
+            {{- end }}
             {{- if .Values.credentials.create }}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: {{ include "anabranch.credentials" . }}}
             {{- end }}

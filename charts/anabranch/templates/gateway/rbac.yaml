@@ -24,6 +24,12 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
+  {{- if dig "channels" true .Values.gateway }}
+  # The pipes of channels. The admission policy allows a gateway no other targets.
+  - apiGroups: [anabranch.dev]
+    resources: [pipes]
+    verbs: [list, watch, create, update, delete]
+  {{- end }}
   - apiGroups: [anabranch.dev]
     resources: [datastreams/status]
     verbs: [patch]

@@ -63,13 +63,14 @@ spec:
         || (has(variables.target.staging) && !has(variables.target.staging.credentials))
         || (has(variables.target.aws) && !has(variables.target.aws.credentials))
         || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
-        || ('iceberg' in variables.spec.to
+        || ('iceberg' in variables.spec.to && !has(variables.target.awsCredentials)
         && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
     # The same fields as `DesiredPipe::secret_names`, and those of the function.
     - name: secrets
       expression: >-
         [variables.target.?password.name, variables.target.?accessKey.name, variables.target.?apiKey.name, variables.target.?urlFrom.name]
         .map(it, string(it.orValue('')))
+        + [string(variables.target.?awsCredentials.orValue(''))]
         + variables.connections.map(it, string(it.?credentials.orValue('')))
         + variables.connections.map(it, string(it.?tls.ca.name.orValue('')))
         + variables.connections.map(it, string(it.?tls.clientCertificate.orValue('')))
@@ -105,6 +106,11 @@ spec:
     - {name: unchecked{{ add1 . }}, expression: "variables.unchecked{{ . }}.filter(it, it != variables.unchecked{{ . }}[0])"}
     {{- end }}
   validations:
+    - reason: Forbidden
+      expression: >-
+        request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "anabranch.fullname" . }}-gateway'
+        || ('s3' in variables.spec.to || 'iceberg' in variables.spec.to) && !has(variables.spec.transform)
+      message: "the pipe is not that of a channel: a gateway may write only pipes to s3 and iceberg, without a transform"
     - reason: Forbidden
       expression: variables.readsAllSecrets || {{ $records }}.name(variables.spec.stream).check('get').allowed()
       messageExpression: >-

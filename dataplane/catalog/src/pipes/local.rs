@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::sync::{Mutex, watch};
 use tracing::warn;
 
+use super::channel_store::channel_id;
 use super::objects::{Fresh, Objects, SCOPE};
 use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
 use super::{Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver, backup};
@@ -131,6 +132,21 @@ impl LocalPipeCatalog {
         Arc::clone(&self.state.newest.borrow())
     }
 
+    fn change_with_fresh<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Objects, &Fresh<'_>) -> Result<T, PipeCatalogError> + Send + 'static,
+    ) -> Answer<'_, T> {
+        let (entropy, first_port) = (Arc::clone(&self.entropy), self.first_port);
+        self.change(move |objects| {
+            let fresh = Fresh {
+                random: &|| entropy.random_u128(),
+                now: SystemClock.now().as_millis().cast_signed(),
+                first_port,
+            };
+            change(objects, &fresh)
+        })
+    }
+
     /// Runs in a task, so that a change that is durable becomes visible although its caller has left.
     fn change<T: Send + 'static>(
         &self,
@@ -170,15 +186,7 @@ impl PipeCatalog for LocalPipeCatalog {
     }
 
     fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
-        let (entropy, first_port) = (Arc::clone(&self.entropy), self.first_port);
-        self.change(move |objects| {
-            let fresh = Fresh {
-                random: &|| entropy.random_u128(),
-                now: SystemClock.now().as_millis().cast_signed(),
-                first_port,
-            };
-            objects.apply(&pipes, secrets, &fresh)
-        })
+        self.change_with_fresh(move |objects, fresh| objects.apply(&pipes, secrets, fresh))
     }
 
     fn delete(&self, name: String) -> Answer<'_, ()> {
@@ -187,6 +195,55 @@ impl PipeCatalog for LocalPipeCatalog {
 
     fn uid_scope(&self) -> Answer<'_, Option<String>> {
         Box::pin(async { Ok(Some(SCOPE.to_owned())) })
+    }
+}
+
+impl super::ChannelStore for LocalPipeCatalog {
+    fn list(&self) -> Answer<'_, Vec<Pipe>> {
+        Box::pin(async { Ok(self.newest().of_channels().cloned().collect()) })
+    }
+
+    fn streams(&self) -> Vec<String> {
+        let objects = self.newest();
+        objects
+            .of_channels()
+            .map(|it| it.spec.stream.clone())
+            .collect()
+    }
+
+    fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>> {
+        Box::pin(async move { Ok(self.newest().all_secrets().remove(&name)) })
+    }
+
+    fn create(&self, pipe: Pipe) -> Answer<'_, bool> {
+        self.change_with_fresh(move |objects, fresh| {
+            let name = pipe.metadata.name.as_deref().unwrap_or_default();
+            if objects.pipes.contains_key(name) {
+                return Ok(false);
+            }
+            objects.apply(&[pipe], Secrets::new(), fresh).map(|_| true)
+        })
+    }
+
+    fn replace(&self, before: Pipe, after: Pipe) -> Answer<'_, bool> {
+        self.change_with_fresh(move |objects, fresh| {
+            if objects.of_channels().all(|it| *it != before) {
+                return Ok(false);
+            }
+            objects.apply(&[after], Secrets::new(), fresh).map(|_| true)
+        })
+    }
+
+    fn delete(&self, pipe: Pipe) -> Answer<'_, ()> {
+        self.change(move |objects| {
+            let name = &pipe.metadata.name;
+            let is_same =
+                |it: &Pipe| it.metadata.name == *name && channel_id(it) == channel_id(&pipe);
+            if !objects.of_channels().any(is_same) {
+                return Ok(());
+            }
+            objects.delete(name.as_deref().unwrap_or_default())
+        })
     }
 }
 

@@ -6,6 +6,7 @@
 
 pub mod api;
 mod backup;
+mod channel_store;
 mod local;
 #[cfg(test)]
 mod local_test;
@@ -19,6 +20,7 @@ use anabranch_store::StoreError;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+pub use channel_store::ChannelStore;
 pub use local::LocalPipeCatalog;
 
 /// Takes all pipes, and the Secrets that they use.

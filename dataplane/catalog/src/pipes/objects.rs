@@ -10,6 +10,7 @@ use anabranch_crds::{DesiredPipe, Pipe, Secrets};
 
 use super::PipeCatalogError::{self, NotFound, Rejected};
 use super::api::portable;
+use super::channel_store::channel_id;
 use super::stored::{SecretEntries, StoredPipe, Unreadable};
 use super::{Applied, ApplyOutcome, PipeObject};
 
@@ -46,6 +47,16 @@ impl Objects {
             object
         };
         all.map(with_problem).collect()
+    }
+
+    /// The applied pipes that `CreateChannel` has made.
+    pub(super) fn of_channels(&self) -> impl Iterator<Item = &Pipe> {
+        let stored = self
+            .pipes
+            .values()
+            .filter_map(|it| it.as_ref().as_ref().ok());
+        let pipes = stored.filter_map(|it| it.manifest.as_ref().ok());
+        pipes.filter(|it| channel_id(it).is_some())
     }
 
     pub(super) fn all_secrets(&self) -> Secrets {

@@ -182,6 +182,7 @@ mod tests {
             ),
             catalog,
             pipes: None,
+            channels: None,
             subscriptions: Subscriptions::new(1),
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             keys: Arc::new(KeyFile::none()),

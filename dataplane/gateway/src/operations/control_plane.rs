@@ -27,7 +27,6 @@ macro_rules! control_plane {
                 let output = super::$read_module::execute($services, $caller, &input)?;
                 Ok(ControlPlaneOutcome::Completed(encode($codec, &output)))
             })*
-            Request::NotEnabled(action) => Err(super::not_enabled::refuse(action)),
             other => Ok(ControlPlaneOutcome::DataPlane(other)),
         }
     };
@@ -35,6 +34,7 @@ macro_rules! control_plane {
 
 /// Result of [`execute`].
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "it is only returned")]
 pub(crate) enum ControlPlaneOutcome {
     /// The encoded output of a control-plane operation.
     Completed(Bytes),

@@ -16,6 +16,7 @@ pub(crate) async fn execute(
 ) -> Result<(), ApiError> {
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
     let stream = addressing::stream(&services.snapshot(), address)?;
+    super::channels::check_none(services, &stream).await?;
     let change = DeleteStream {
         name: stream.name.clone(),
         enforce_consumer_deletion: input.enforce_consumer_deletion.unwrap_or(false),

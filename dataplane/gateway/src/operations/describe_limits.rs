@@ -1,5 +1,6 @@
 //! `DescribeLimits`: returns the limits of the account and their usage.
 
+use anabranch_channels::CHANNELS_PER_STREAM;
 use anabranch_domain::access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{DescribeLimitsInput, DescribeLimitsOutput};
@@ -22,12 +23,17 @@ pub(crate) fn execute(
     let snapshot = services.snapshot();
     let totals = snapshot.totals();
     let limit = |limit: Option<u32>| render::number(limit.unwrap_or(LIMIT_MAX).min(LIMIT_MAX));
+    let streams_max = snapshot.limits.on_demand_streams_per_account;
+    let channels_max = match services.channels {
+        Some(_) => streams_max.map(|it| it.saturating_mul(CHANNELS_PER_STREAM)),
+        None => Some(0),
+    };
     Ok(DescribeLimitsOutput {
         shard_limit: limit(snapshot.limits.shards_per_account),
         open_shard_count: i32::try_from(totals.open_shards).unwrap_or(i32::MAX),
         on_demand_stream_count: render::number(totals.on_demand_streams),
-        on_demand_stream_count_limit: limit(snapshot.limits.on_demand_streams_per_account),
-        channel_count: Some(0),
-        channel_count_limit: Some(0),
+        on_demand_stream_count_limit: limit(streams_max),
+        channel_count: Some(render::count(super::channels::count(services, None))),
+        channel_count_limit: Some(limit(channels_max)),
     })
 }

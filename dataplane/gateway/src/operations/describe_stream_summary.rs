@@ -19,12 +19,13 @@ pub(crate) fn execute(
     let snapshot = services.snapshot();
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
     let stream = addressing::stream(&snapshot, address)?;
+    let channels = super::channels::count(services, Some(&stream));
     Ok(DescribeStreamSummaryOutput {
-        stream_description_summary: summarize(&snapshot.account, &stream),
+        stream_description_summary: summarize(&snapshot.account, &stream, channels),
     })
 }
 
-fn summarize(account: &Account, stream: &Stream) -> StreamDescriptionSummary {
+fn summarize(account: &Account, stream: &Stream, channels: usize) -> StreamDescriptionSummary {
     StreamDescriptionSummary {
         stream_name: stream.name.to_string(),
         stream_arn: account.stream_arn(&stream.name).to_string(),
@@ -40,8 +41,7 @@ fn summarize(account: &Account, stream: &Stream) -> StreamDescriptionSummary {
         consumer_count: Some(render::count(stream.consumers.len())),
         warm_throughput: stream.warm_throughput_mibps.map(render::warm_throughput),
         max_record_size_in_kib: Some(render::number(stream.max_record_size_kib)),
-        // This server does not support channels.
-        channel_count: Some(0),
+        channel_count: Some(render::count(channels)),
         record_distribution_strategy: Some(stream.record_distribution.as_str().to_owned()),
         queue_count: Some(render::count(stream.queues.len())),
     }

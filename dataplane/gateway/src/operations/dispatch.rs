@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::control_plane::{self, ControlPlaneOutcome};
 use super::{
-    get_records, get_shard_iterator, put_record, put_records, receive_queue_records,
+    channels, get_records, get_shard_iterator, put_record, put_records, receive_queue_records,
     settle_queue_records, subscribe_to_shard,
 };
 use crate::audit::AuditedCall;
@@ -78,7 +78,7 @@ fn is_audited(action: Action) -> bool {
         action,
         Action::PutRecord | Action::PutRecords | Action::GetRecords | Action::SubscribeToShard
     ) || action.is_for_queue_records();
-    !is_for_records && !action.is_channel() && !is_read_only(action.name())
+    !is_for_records && !is_read_only(action.name())
 }
 
 async fn execute(
@@ -88,6 +88,10 @@ async fn execute(
     request: Request,
     invocation: Option<Invocation<'_>>,
 ) -> Result<OperationOutput, ApiError> {
+    if channels::concerns(&request) {
+        let body = Box::pin(channels::execute(services, caller, codec, request)).await?;
+        return Ok(OperationOutput::Body(body));
+    }
     authorize::check(services, caller, &request)?;
     call_rates::admit(services, &request)?;
     let sender = invocation.map(|invocation| Sender { caller, invocation });
@@ -153,7 +157,7 @@ async fn execute_for_queue(
     }
 }
 
-fn not_implemented(request: &Request) -> ApiError {
+pub(super) fn not_implemented(request: &Request) -> ApiError {
     tracing::error!(action = %request.action(), "operation not implemented");
     ApiError::bare(ErrorKind::InternalFailure)
 }

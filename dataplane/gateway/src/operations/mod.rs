@@ -4,6 +4,7 @@
 //! changes streams only through [`anabranch_catalog::Catalog::commit`].
 
 mod add_tags_to_stream;
+mod channels;
 mod control_plane;
 mod create_queue;
 mod create_stream;
@@ -32,7 +33,6 @@ mod list_streams;
 mod list_tags_for_resource;
 mod list_tags_for_stream;
 mod merge_shards;
-mod not_enabled;
 mod put_record;
 mod put_records;
 mod put_resource_policy;

@@ -25,6 +25,9 @@ pub(crate) async fn execute(
     let (mode, warm_throughput_mibps) = validate(&input)?;
     let address = StreamAddress::of_arn(&input.stream_arn);
     let stream = addressing::stream(&services.snapshot(), address)?;
+    if (stream.mode, mode) == (StreamMode::OnDemand, StreamMode::Provisioned) {
+        super::channels::check_none(services, &stream).await?;
+    }
     let change = UpdateStreamMode {
         stream: stream.name.clone(),
         mode,

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use pipe_catalog::CatalogOperation;
-pub(crate) use pipes::send as send_to_state;
+pub(crate) use pipes::{reports as pipe_reports, send as send_to_state};
 
 use crate::audit::AuditedCall;
 use crate::services::Services;

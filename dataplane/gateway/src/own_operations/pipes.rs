@@ -135,13 +135,9 @@ pub(super) async fn update(
     send(services, UPDATE_PIPE, body.clone()).await
 }
 
-/// All pipes that have ever run, or are in the catalog. The error of a target can quote a record, so it needs the permission for
-/// `GetRecords`.
-pub(super) async fn all(
-    services: &Services,
-    caller: &Caller,
-    lags: &[ConsumerLag],
-) -> Result<Vec<Pipe>, ApiError> {
+/// What workers have stored about themselves and their pipes. The error of a target can quote a record, so it needs the
+/// permission for `GetRecords`.
+pub(crate) async fn reports(services: &Services, caller: &Caller) -> Result<PipeEntries, ApiError> {
     let mut entries = PipeEntries::new();
     // A request would create the stream of the state.
     if services.snapshot().streams.contains_key(TABLES_STREAM) {
@@ -159,6 +155,16 @@ pub(super) async fn all(
     {
         hide_errors(services, caller, health);
     }
+    Ok(entries)
+}
+
+/// All pipes that have ever run, or are in the catalog.
+pub(super) async fn all(
+    services: &Services,
+    caller: &Caller,
+    lags: &[ConsumerLag],
+) -> Result<Vec<Pipe>, ApiError> {
+    let entries = reports(services, caller).await?;
     let reported = anabranch_status::pipes(&entries, lags, services.now());
     let Some(catalog) = &services.pipes else {
         return Ok(reported);

@@ -245,8 +245,12 @@ fn find_consumer(
 
 /// Whether the text has the form of a queue's ARN. The queue need not exist.
 pub(crate) fn is_queue_arn(text: &str) -> bool {
-    let resource = text.splitn(6, ':').nth(5);
-    resource.is_some_and(|it| it.starts_with("queue/"))
+    resource_part(text).starts_with("queue/")
+}
+
+/// What follows the account in an ARN.
+pub(crate) fn resource_part(arn: &str) -> &str {
+    arn.splitn(6, ':').nth(5).unwrap_or_default()
 }
 
 /// Finds the queue with this ARN, and its stream.

@@ -3,16 +3,18 @@
 //! Finds the resource of a request. `anabranch_domain::access` decides about the permission. For a stream that does not
 //! exist, the ARN alone decides, so that an error does not reveal which streams exist.
 //!
-//! A rule of an access key for a stream also covers its queues. The resource policy of a stream does not, as on AWS.
+//! A rule of an access key for a stream also covers its queues and channels. The resource policy of a stream does not, as
+//! on AWS.
 
 use std::str::FromStr;
 
+use anabranch_channels::Channel;
 use anabranch_domain::access::{
     Caller, Denial, EVERY_RESOURCE, ResourcePolicy, decide, decide_for_queue,
 };
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::{ConsumerArn, StreamArn, StreamName};
-use anabranch_wire::shapes::CreateQueueInput;
+use anabranch_wire::shapes::{CreateChannelInput, CreateQueueInput};
 use anabranch_wire::{Action, ApiError, ErrorKind, Request};
 use tracing::error;
 
@@ -24,6 +26,8 @@ const ARN_MEMBERS: [&str; 3] = ["ConsumerARN", "ResourceARN", "StreamARN"];
 
 /// The permission on its stream that a new queue needs. It has no operation.
 const ASSOCIATE_STREAMS_WITH_QUEUE: &str = "kinesis:AssociateStreamsWithQueue";
+/// The same for a new channel.
+const ASSOCIATE_STREAMS_WITH_CHANNEL: &str = "kinesis:AssociateStreamsWithChannel";
 
 /// Refuses `request` unless `caller` has the permission. `GetRecords` and later pages of `ListShards` contain their
 /// stream in an encrypted token, so these operations call [`check_stream`] themselves.
@@ -40,6 +44,9 @@ pub(crate) fn check(
     }
     if let Request::CreateQueue(input) = request {
         return check_new_queue(&snapshot, caller, input);
+    }
+    if let Request::CreateChannel(input) = request {
+        return check_new_channel(&snapshot, caller, input);
     }
     if let Some(arn) = queue_arn(request) {
         return check_queue(&snapshot, caller, action, arn);
@@ -156,6 +163,49 @@ fn check_new_queue(
         policy.as_ref(),
     )
     .map_err(|it| denied(&it))
+}
+
+/// Refuses `action` on the channel `arn` unless `caller` has the permission. `channel` is `None` if it does not exist.
+pub(crate) fn check_channel(
+    snapshot: &Snapshot,
+    caller: &Caller,
+    action: Action,
+    arn: &str,
+    channel: Option<&Channel>,
+) -> Result<(), ApiError> {
+    let (account, permission) = (&snapshot.account, action.permission());
+    let Some(channel) = channel else {
+        // As for a missing queue.
+        if caller.account() == account.id && caller.permissions().allow_somewhere(permission) {
+            return Ok(());
+        }
+        return check_policy(caller, action, arn, None);
+    };
+    let (arn, stream_arn) = (channel.arn(account), channel.stream_arn(account));
+    decide_for_queue(caller, permission, &arn, Some(&stream_arn), None).map_err(|it| denied(&it))
+}
+
+/// The role is checked later, with its Secret.
+fn check_new_channel(
+    snapshot: &Snapshot,
+    caller: &Caller,
+    input: &CreateChannelInput,
+) -> Result<(), ApiError> {
+    // The operation rejects further streams.
+    let given = input.stream_configuration_list.first();
+    let arn = canonical(given.map_or("", |it| it.stream_arn.as_str()));
+    let policy = parse_policy(&arn, policy_of(snapshot, &arn).as_deref())?;
+    let tagging = input
+        .tags
+        .as_ref()
+        .map(|_| Action::TagResource.permission());
+    let permissions = [
+        Action::CreateChannel.permission(),
+        ASSOCIATE_STREAMS_WITH_CHANNEL,
+    ];
+    let mut permissions = permissions.into_iter().chain(tagging);
+    let decided = permissions.try_for_each(|it| decide(caller, it, &arn, policy.as_ref()));
+    decided.map_err(|it| denied(&it))
 }
 
 /// The ARN of the resource of a request. `None` if the request concerns the whole account.

@@ -66,6 +66,7 @@ fn expired(kind: TokenKind, expires: Timestamp) -> ApiError {
         | TokenKind::ConsoleSession
         | TokenKind::RoleSession
         | TokenKind::ReceiptHandle => Action::ListStreams,
+        TokenKind::ListChannels => Action::ListChannels,
         TokenKind::ListQueues => Action::ListQueues,
         TokenKind::ListShards => Action::ListShards,
         TokenKind::ListStreamConsumers => Action::ListStreamConsumers,

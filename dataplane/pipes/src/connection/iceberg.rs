@@ -76,6 +76,11 @@ impl Connector<'_> {
             .timeout(TIMEOUT);
         let client = client.build().map_err(|error| wrong(with_causes(&error)))?;
         let mut builder = RestCatalogBuilder::default().with_client(client);
+        let (keys, region) = (settings.aws_credentials.as_deref(), region_in(&properties));
+        let identity = match keys {
+            Some(_) => self.aws(keys, region)?,
+            None => self.aws_identity(region),
+        };
         let token = CatalogToken(Arc::new(Renewing::default()));
         let is = |name: &str, value: &str| {
             properties
@@ -83,19 +88,24 @@ impl Connector<'_> {
                 .is_some_and(|it| it.eq_ignore_ascii_case(value))
         };
         if is("rest.auth.type", "sigv4") || is("rest.sigv4-enabled", "true") {
-            builder = builder.with_auth_manager(Signatures(self.catalog_signer(&properties)?));
+            builder =
+                builder.with_auth_manager(Signatures(self.catalog_signer(&properties, keys)?));
         } else if properties.contains_key("credential") && !is("rest.auth.type", "none") {
             builder = builder.with_auth_manager(token.clone());
         }
         Ok(IcebergConnection {
             builder,
-            stores: S3Stores::new(tls, self.aws_identity(region_in(&properties)))?,
+            stores: S3Stores::new(tls, identity)?,
             properties,
             token,
         })
     }
 
-    fn catalog_signer(&self, properties: &Properties) -> Result<AwsSigner, DeliveryError> {
+    fn catalog_signer(
+        &self,
+        properties: &Properties,
+        secret: Option<&str>,
+    ) -> Result<AwsSigner, DeliveryError> {
         let service = match properties.get("rest.signing-name").map(String::as_str) {
             Some("glue") => "glue",
             Some("s3tables") => "s3tables",
@@ -115,7 +125,7 @@ impl Connector<'_> {
         ];
         let of_store = [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN];
         let keys = keys_in(properties, own).or_else(|| keys_in(properties, of_store));
-        let keys = keys.map_or_else(|| self.aws(None, region), Ok)?;
+        let keys = keys.map_or_else(|| self.aws(secret, region), Ok)?;
         Ok(AwsSigner::new(keys, region, service))
     }
 }

@@ -25,7 +25,7 @@ pub(crate) use self::aws::{AwsCredentials, AwsSigner};
 pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
 pub(crate) use self::iceberg::CatalogToken;
 pub(crate) use self::postgres::{PostgresPool, is_row_error, postgres_failure, quote, quote_table};
-pub(crate) use self::s3::{S3Stores, is_not_implemented, s3_failure};
+pub(crate) use self::s3::{PROBE, S3Stores, is_not_implemented, s3_failure};
 pub(crate) use self::tls::connection_failure;
 use crate::targets::DeliveryError;
 

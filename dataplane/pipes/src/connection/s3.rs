@@ -10,11 +10,14 @@ use anabranch_crds::pipe::S3Location;
 use anabranch_domain::with_causes;
 use async_trait::async_trait;
 use iceberg::io::{
-    CLIENT_REGION, S3_ACCESS_KEY_ID, S3_ENDPOINT, S3_REGION, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN,
+    CLIENT_REGION, S3_ACCESS_KEY_ID, S3_ENDPOINT, S3_REGION, S3_SECRET_ACCESS_KEY,
+    S3_SESSION_TOKEN, S3_SSE_KEY, S3_SSE_TYPE,
 };
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential};
-use object_store::{CredentialProvider, RetryConfig};
+use object_store::path::Path;
+use object_store::{ClientOptions, CredentialProvider, ObjectStoreExt as _, RetryConfig};
 use reqwest::Url;
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use rustls::ClientConfig;
 
 use super::http::{CHECK_CLOCK, build, client_builder};
@@ -28,17 +31,60 @@ const TIMEOUT: Duration = Duration::from_mins(10);
 /// The engine retries as well, and reports the error meanwhile.
 const RETRIES_MAX: usize = 2;
 
+/// Hive, Spark and Trino skip names that start with an underscore.
+pub(crate) const PROBE: &str = "_anabranch_probe";
+/// The codes of Amazon S3 for keys that it does not accept. `AccessDenied` is about one permission only.
+const WRONG_KEYS: [&str; 4] = [
+    "InvalidAccessKeyId",
+    "SignatureDoesNotMatch",
+    "InvalidToken",
+    "ExpiredToken",
+];
+
+/// A bucket, and what each request to it says.
+struct Address<'a> {
+    bucket: &'a str,
+    region: &'a str,
+    endpoint: Option<&'a str>,
+    expected_owner: Option<&'a str>,
+    kms_key: Option<&'a str>,
+}
+
 impl Connector<'_> {
     pub(crate) fn s3(&self, location: &S3Location) -> Result<AmazonS3, DeliveryError> {
-        let S3Location {
-            bucket,
-            region,
-            endpoint,
-            ..
-        } = location;
-        let credentials = self.aws(location.credentials.as_deref(), region)?;
-        let transport = transport(self.tls(location.tls.as_ref())?)?;
-        store(bucket, region, endpoint.as_deref(), credentials, transport)
+        self.s3_with(location, Refusals::Untyped)
+    }
+
+    fn s3_with(
+        &self,
+        location: &S3Location,
+        refusals: Refusals,
+    ) -> Result<AmazonS3, DeliveryError> {
+        let address = Address {
+            bucket: &location.bucket,
+            region: &location.region,
+            endpoint: location.endpoint.as_deref(),
+            expected_owner: location.expected_owner.as_deref(),
+            kms_key: location.kms_key.as_deref(),
+        };
+        let credentials = self.aws(location.credentials.as_deref(), address.region)?;
+        let transport = transport(self.tls(location.tls.as_ref())?, refusals)?;
+        store(&address, credentials, transport)
+    }
+
+    /// Fails if the bucket is missing, or its store does not know the keys. Needs no permission, and writes nothing.
+    pub(crate) async fn check_bucket(&self, location: &S3Location) -> Result<(), DeliveryError> {
+        let store = self.s3_with(location, Refusals::All)?;
+        let Err(error) = store.get(&Path::from(PROBE)).await else {
+            return Ok(());
+        };
+        match (cause::<Refusal>(&error), s3_failure(&error)) {
+            (Some(refusal), _) if WRONG_KEYS.contains(&refusal.code.as_str()) => Err(wrong(
+                format!("{}: check the credentials", with_causes(&error)),
+            )),
+            (Some(_), DeliveryError::Target(_)) => Ok(()),
+            (_, failure) => Err(failure),
+        }
     }
 }
 
@@ -49,7 +95,7 @@ pub(crate) struct S3Stores(Option<(Transport, AwsCredentials)>);
 impl S3Stores {
     /// `identity` serves if the properties of a table have no keys.
     pub(super) fn new(tls: ClientConfig, identity: AwsCredentials) -> Result<Self, DeliveryError> {
-        Ok(Self(Some((transport(tls)?, identity))))
+        Ok(Self(Some((transport(tls, Refusals::Untyped)?, identity))))
     }
 
     pub(crate) fn open(
@@ -63,14 +109,16 @@ impl S3Stores {
             .ok_or_else(|| wrong("the store has no connection"))?;
         let names = [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN];
         let credentials = keys_in(properties, names).unwrap_or(identity);
-        let endpoint = properties.get(S3_ENDPOINT).map(String::as_str);
-        store(
+        let property = |name| properties.get(name).map(String::as_str);
+        let uses_kms = property(S3_SSE_TYPE).is_some_and(|it| it.eq_ignore_ascii_case("kms"));
+        let address = Address {
             bucket,
-            region_in(properties),
-            endpoint,
-            credentials,
-            transport,
-        )
+            region: region_in(properties),
+            endpoint: property(S3_ENDPOINT),
+            expected_owner: None,
+            kms_key: property(S3_SSE_KEY).filter(|_| uses_kms),
+        };
+        store(&address, credentials, transport)
     }
 }
 
@@ -96,12 +144,11 @@ pub(super) fn region_in(properties: &HashMap<String, String>) -> &str {
 }
 
 fn store(
-    bucket: &str,
-    region: &str,
-    endpoint: Option<&str>,
+    address: &Address<'_>,
     credentials: AwsCredentials,
     transport: Transport,
 ) -> Result<AmazonS3, DeliveryError> {
+    let Address { bucket, region, .. } = *address;
     // object_store panics on names that no URL or header can hold.
     let is_name = |name: &str| {
         name.bytes()
@@ -123,7 +170,17 @@ fn store(
         .with_credentials(Arc::new(credentials))
         .with_http_connector(transport)
         .with_retry(retry);
-    if let Some(endpoint) = endpoint {
+    if let Some(owner) = address.expected_owner {
+        let owner = HeaderValue::from_str(owner)
+            .map_err(|_| wrong("expectedOwner is not valid: correct it"))?;
+        let name = HeaderName::from_static("x-amz-expected-bucket-owner");
+        let headers = HeaderMap::from_iter([(name, owner)]);
+        builder = builder.with_client_options(ClientOptions::new().with_default_headers(headers));
+    }
+    if let Some(key) = address.kms_key {
+        builder = builder.with_sse_kms_encryption(key);
+    }
+    if let Some(endpoint) = address.endpoint {
         let url = Url::parse(endpoint);
         let url = url.map_err(|error| wrong(format!("the endpoint is not valid: {error}")))?;
         builder = builder
@@ -178,7 +235,7 @@ impl CredentialProvider for AwsCredentials {
     }
 }
 
-fn transport(tls: ClientConfig) -> Result<Transport, DeliveryError> {
+fn transport(tls: ClientConfig, refusals: Refusals) -> Result<Transport, DeliveryError> {
     let client = build(client_builder(tls).timeout(TIMEOUT))?;
-    Ok(Transport::new(client, Refusals::Untyped))
+    Ok(Transport::new(client, refusals))
 }

@@ -19,6 +19,8 @@ use crate::targets::DeliveryError;
 pub(super) struct FailureBucket {
     pub(super) store: Arc<dyn ObjectStore>,
     pub(super) prefix: String,
+    /// Otherwise characters such as `*` are escaped, and replays look for them so.
+    pub(super) has_exact_prefix: bool,
 }
 
 impl FailureBucket {
@@ -26,17 +28,21 @@ impl FailureBucket {
     fn path(&self, pipe: &str, millis: i64, rest: &str) -> Path {
         let time = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
         let time = time.strftime("%Y/%m/%d/%H%M%S%.3f");
-        Path::from(format!("{}{pipe}/{time}{rest}", self.prefix))
+        let key = format!("{}{pipe}/{time}{rest}", self.prefix);
+        let exact = Path::parse(&key).ok().filter(|_| self.has_exact_prefix);
+        exact.unwrap_or_else(|| Path::from(key))
     }
-}
 
-#[async_trait]
-impl DeadLetters for FailureBucket {
-    async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
+    /// Writes the object for `batch`. `millis` is the time in its key.
+    pub(super) async fn write(
+        &self,
+        batch: &Batch<'_>,
+        millis: i64,
+        document: String,
+    ) -> Result<(), DeliveryError> {
         let first = batch.records.first().map(UserRecord::id);
         let rest = format!("-{}-{}.json", batch.shard, first.unwrap_or_default());
-        let path = self.path(&batch.source.pipe, failure.time, &rest);
-        let document = encode(batch, failure, usize::MAX).concat();
+        let path = self.path(&batch.source.pipe, millis, &rest);
         let put = self.store.put(&path, document.into()).await;
         put.map(drop).map_err(|error| match s3_failure(&error) {
             DeliveryError::Configuration(message) => {
@@ -44,6 +50,14 @@ impl DeadLetters for FailureBucket {
             }
             other => DeliveryError::Target(format!("onFailure.s3: {other}")),
         })
+    }
+}
+
+#[async_trait]
+impl DeadLetters for FailureBucket {
+    async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
+        let document = encode(batch, failure, usize::MAX).concat();
+        self.write(batch, failure.time, document).await
     }
 
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters {

@@ -14,7 +14,7 @@ use crate::batch::{Batch, UserRecord};
 use crate::function::{function_arn, kinesis_event};
 use crate::retry::{GiveUpReason, Verdict};
 
-const REASON_CHARS_MAX: usize = 10_000;
+pub(super) const REASON_CHARS_MAX: usize = 10_000;
 /// Escaping can double it, and every stream takes 1 MiB.
 const FRAGMENT_BYTES: usize = 400 << 10;
 

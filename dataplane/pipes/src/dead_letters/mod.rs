@@ -3,6 +3,7 @@
 mod bucket;
 mod clock;
 mod format;
+mod references;
 mod stream;
 
 use std::fmt::Debug;
@@ -44,10 +45,18 @@ pub(crate) fn open(
             kinesis: Arc::clone(&environment.kinesis),
             name: name.clone(),
         })),
-        (None, Some(location)) => Some(Arc::new(bucket::FailureBucket {
-            store: Arc::new(configured.connector(environment).s3(location)?),
-            prefix: location.prefix.clone(),
-        })),
+        (None, Some(location)) => {
+            let bucket = bucket::FailureBucket {
+                store: Arc::new(configured.connector(environment).s3(location)?),
+                prefix: location.prefix.clone(),
+                has_exact_prefix: !pipe.has_failure_payload,
+            };
+            if pipe.has_failure_payload {
+                Some(Arc::new(bucket))
+            } else {
+                Some(Arc::new(references::References(bucket)))
+            }
+        }
         (None, None) => None,
     })
 }

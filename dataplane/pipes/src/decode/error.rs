@@ -11,6 +11,14 @@ pub(crate) enum RecordError {
     NotObject,
     #[error("the record starts like gzip, but cannot be decompressed: {0}")]
     Gzip(String),
+    #[error("the record does not have the header of AWS Glue Schema Registry")]
+    NotGlue,
+    #[error("the header of the record says zlib, but it cannot be decompressed: {0}")]
+    Zlib(String),
+    #[error("the record is not text in UTF-8")]
+    NotText,
+    #[error("the record violates the schema: {0}")]
+    Schema(String),
     #[error("the decoded record is larger than {0} MiB")]
     TooLarge(usize),
     #[error("the record has more than {0} documents")]

@@ -10,14 +10,15 @@ mod cloudwatch;
 #[cfg(test)]
 mod decode_test;
 mod error;
+mod glue;
 mod parsed;
 mod split;
 
-use std::io::Read as _;
+use std::io::Read;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target;
-use anabranch_crds::pipe::{Decoding, FileFormat};
+use anabranch_crds::pipe::Decoding;
 use anabranch_wire::Blob;
 use bytes::Bytes;
 pub(crate) use error::RecordError;
@@ -62,6 +63,10 @@ impl Decoder {
             documents.push(data);
             return Ok(());
         }
+        if self.0 == Decoding::GlueSchemaRegistry {
+            documents.push(Blob(glue::document(&data.0)?));
+            return Ok(());
+        }
         let data = decompress(data.0)?;
         if self.0 == Decoding::Json {
             return split(&data, |document| documents.push(Blob(document)));
@@ -101,7 +106,7 @@ impl Decoder {
 fn default_of(target: &Target) -> Decoding {
     match target {
         Target::Function(_) | Target::Stream(_) | Target::Http(_) => Decoding::None,
-        Target::S3(s3) if s3.format == FileFormat::Raw => Decoding::None,
+        Target::S3(s3) if s3.format.keeps_bytes() => Decoding::None,
         _ => Decoding::Json,
     }
 }
@@ -110,10 +115,17 @@ fn decompress(data: Bytes) -> Result<Bytes, RecordError> {
     if !data.starts_with(&GZIP) {
         return Ok(data);
     }
+    read_decompressed(MultiGzDecoder::new(&data[..]), RecordError::Gzip)
+}
+
+fn read_decompressed(
+    decoder: impl Read,
+    damaged: fn(String) -> RecordError,
+) -> Result<Bytes, RecordError> {
     let mut plain = Vec::new();
-    let mut reader = MultiGzDecoder::new(&data[..]).take(DECODED_BYTES_MAX as u64 + 1);
+    let mut reader = decoder.take(DECODED_BYTES_MAX as u64 + 1);
     let read = reader.read_to_end(&mut plain);
-    read.map_err(|error| RecordError::Gzip(error.to_string()))?;
+    read.map_err(|error| damaged(error.to_string()))?;
     if plain.len() > DECODED_BYTES_MAX {
         return Err(RecordError::TooLarge(DECODED_MIB_MAX));
     }

@@ -19,7 +19,7 @@ use super::journal::{Journal, Owner};
 use super::ledger::Ledger;
 use super::replays::Replays;
 use super::run::{Run, Stop, Tasks, within};
-use super::services::Services;
+use super::services::{Outputs, Services};
 use super::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
 use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
@@ -87,6 +87,7 @@ impl PipeTask {
             let (run, shards) = self.start_loudly(&tasks, is_restart).await?;
             started = Some(Arc::clone(&run));
             self.report.started(run.pipe().batch.window);
+            self.report.starts.started(run.pipe());
             shards.follow().await
         };
         if let Err(error) = tasks.unless_stopped(running).await.and_then(|it| it) {
@@ -195,8 +196,11 @@ impl PipeTask {
         journal: Arc<Journal>,
         tasks: &Arc<Tasks>,
     ) -> Result<Arc<Run>, Stop> {
-        let opening = self.services.open(&self.configured, journal.clone());
-        let outputs = within(OPEN_TIMEOUT, opening).await.map_err(problem)?;
+        let outputs = within(OPEN_TIMEOUT, self.open_outputs(&journal)).await;
+        let outputs = outputs.map_err(|error| {
+            self.report.starts.failed(&self.configured.pipe, &error);
+            Stop::Problem(error.to_string())
+        })?;
         let capabilities = outputs.target.capabilities();
         let intake = Intake::new(&self.configured.pipe, capabilities.unit);
         Ok(Arc::new(Run {
@@ -215,11 +219,21 @@ impl PipeTask {
             given_up: AtomicU64::new(0),
         }))
     }
-}
 
-#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn problem(error: DeliveryError) -> Stop {
-    Stop::Problem(error.to_string())
+    async fn open_outputs(&self, journal: &Arc<Journal>) -> Result<Outputs, DeliveryError> {
+        let configured = &self.configured;
+        let outputs = self.services.open(configured, journal.clone()).await?;
+        if self.membership.as_ref().is_some_and(|it| it.share > 0) {
+            return Ok(outputs);
+        }
+        let has_started = self.report.starts.has_started(&configured.pipe);
+        // A new channel would otherwise be active for minutes before its first write fails.
+        if configured.pipe.channel_revision.is_some() && !has_started {
+            self.services.check_buckets(configured).await?;
+        }
+        outputs.target.prepare(has_started).await?;
+        Ok(outputs)
+    }
 }
 
 async fn store_positions(run: Arc<Run>) -> Result<(), Stop> {

@@ -261,6 +261,7 @@ impl Run {
     ) -> Result<(), Stop> {
         let cause = match error {
             DeliveryError::Superseded => return Err(Stop::Superseded),
+            DeliveryError::Gone(problem) => return Err(Stop::Problem(problem.clone())),
             DeliveryError::Configuration(_) => Cause::Configuration,
             _ => Cause::Target,
         };

@@ -8,6 +8,7 @@ use anabranch_client::{
     CallError, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart, list_shards,
     stream_summary, timestamp,
 };
+use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::SequenceNumber;
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
@@ -75,6 +76,11 @@ pub(super) trait Services: Debug + Send + Sync {
         configured: &ConfiguredPipe,
         states: Arc<dyn ShardStates>,
     ) -> Result<Outputs, DeliveryError>;
+
+    /// Fails if a bucket of the pipe is missing, or its store does not know the keys.
+    async fn check_buckets(&self, _configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
+        Ok(())
+    }
 }
 
 #[derive(Debug)]
@@ -184,5 +190,16 @@ impl Services for RealServices {
             transform: targets::open_transform(configured, &self.0),
             dead_letters: dead_letters::open(configured, &self.0)?,
         })
+    }
+
+    async fn check_buckets(&self, configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
+        let files = match &configured.pipe.target {
+            Spec::S3(it) => Some(&it.location),
+            _ => None,
+        };
+        for location in files.into_iter().chain(&configured.pipe.failure_bucket) {
+            configured.connector(&self.0).check_bucket(location).await?;
+        }
+        Ok(())
     }
 }

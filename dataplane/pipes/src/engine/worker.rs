@@ -436,7 +436,7 @@ impl Worker {
             } else if let Some(pipe) = pipes.get(name)
                 && (self.held.contains_key(name) || self.blocked.contains(name))
             {
-                let health = json!(report.health().stored(pipe));
+                let health = json!(report.stored(pipe));
                 if self.seen.health.get(name) != Some(&health) {
                     entries.insert(format!("{HEALTH}{name}"), health);
                 }
@@ -471,6 +471,7 @@ impl Worker {
         report.stopping();
         if held.is_none() {
             report.stopped(None);
+            report.starts.resume(state.health.get(name));
         }
         if pipe.may_replace(uid) {
             report.warning(name, UNKNOWN_SCOPE);
@@ -480,7 +481,7 @@ impl Worker {
             layout: Layout::new(&lease, checksum(pipe), chosen.unwrap_or_default()),
             lease: &lease,
             uid: pipe.uid.as_deref(),
-            health: report.health().stored(configured),
+            health: report.stored(configured),
         };
         let Some(layout) = self.state.take(name, takeover).await? else {
             return Ok(());

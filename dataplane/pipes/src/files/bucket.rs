@@ -6,11 +6,13 @@ use anabranch_client::timestamp;
 use anabranch_crds::pipe::{Compression, FileFormat, S3Location};
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
-use object_store::{Error, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload};
+use object_store::{
+    Attribute, Error, ObjectStore as _, ObjectStoreExt as _, PutMode, PutOptions, PutPayload,
+};
 
 use super::encoding::{Content, encode, extension};
 use crate::batch::{Origin, UserRecord};
-use crate::connection::{Connector, is_not_implemented, s3_failure};
+use crate::connection::{Connector, PROBE, is_not_implemented, s3_failure};
 use crate::targets::DeliveryError;
 
 /// The limit of Amazon S3.
@@ -19,8 +21,6 @@ const KEY_BYTES_MAX: usize = 1_024;
 const NAME_BYTES_MAX: usize = 64;
 /// `/year=2026/month=01/day=31/hour=12/`.
 const TIME_BYTES_MAX: usize = 36;
-/// Hive, Spark and Trino skip names that start with an underscore.
-const PROBE: &str = "_anabranch_probe";
 /// In milliseconds. Records expire after a day or more, so those next to a younger one have not.
 const RECENT_AGE_MAX: i64 = 3_600_000;
 
@@ -38,6 +38,7 @@ pub(super) struct Bucket {
     pipe: String,
     format: FileFormat,
     compression: Compression,
+    storage_class: Option<String>,
 }
 
 impl Bucket {
@@ -53,6 +54,7 @@ impl Bucket {
             pipe: pipe.to_owned(),
             format,
             compression,
+            storage_class: None,
         };
         if bucket.folder_bytes_max() == 0 {
             let message = "the prefix is too long for the key of a file: shorten it";
@@ -73,6 +75,24 @@ impl Bucket {
             pipe: self.pipe.clone(),
             format,
             compression,
+            storage_class: self.storage_class.clone(),
+        }
+    }
+
+    pub(super) fn with_storage_class(self, storage_class: Option<String>) -> Self {
+        Self {
+            storage_class,
+            ..self
+        }
+    }
+
+    fn options(&self, mode: PutMode) -> PutOptions {
+        let class = self.storage_class.clone();
+        let class = class.map(|it| (Attribute::StorageClass, it));
+        PutOptions {
+            mode,
+            attributes: class.into_iter().collect(),
+            ..PutOptions::default()
         }
     }
 
@@ -144,7 +164,10 @@ impl Bucket {
         if must_keep {
             return Err(unsafe_to_write());
         }
-        let put = self.store.put(path, file).await;
+        let put = self
+            .store
+            .put_opts(path, file, self.options(PutMode::Overwrite))
+            .await;
         put.map(drop).map_err(|error| s3_failure(&error))
     }
 
@@ -155,7 +178,7 @@ impl Bucket {
             |it: &Error| matches!(it, Error::Precondition { .. } | Error::NotModified { .. });
         match self
             .store
-            .put_opts(path, file, PutMode::Create.into())
+            .put_opts(path, file, self.options(PutMode::Create))
             .await
         {
             Ok(_) => Ok(Creation::Written),

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::io::Write;
 use std::sync::Arc;
 
-use anabranch_crds::pipe::{Compression, FileFormat};
+use anabranch_crds::pipe::{Compression, FileFormat, TableCompression};
 use flate2::write::GzEncoder;
 use parquet::arrow::ArrowWriter;
-use parquet::basic::{GzipLevel, ZstdLevel};
+use parquet::basic::{Compression as Codec, GzipLevel, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
@@ -22,6 +22,7 @@ use crate::mapping::{AddedFields, Mapper};
 #[derive(Clone, Debug)]
 pub(super) enum Content {
     Raw,
+    Text,
     Lines(Arc<AddedFields>),
     /// A line with the values of a table's columns.
     Rows(Arc<Mapper>),
@@ -48,6 +49,19 @@ pub(super) fn extension(format: FileFormat, compression: Compression) -> &'stati
         (FileFormat::Raw, Compression::Gzip) => "raw.gz",
         (FileFormat::Raw, Compression::Zstd) => "raw.zst",
         (FileFormat::Raw, Compression::None) => "raw",
+        (FileFormat::Text, Compression::Gzip) => "txt.gz",
+        (FileFormat::Text, Compression::Zstd) => "txt.zst",
+        (FileFormat::Text, Compression::None) => "txt",
+    }
+}
+
+/// `!{extension}` of a key template. As on AWS, it names only the compression.
+pub(super) fn template_extension(format: FileFormat, compression: Compression) -> &'static str {
+    match (format, compression) {
+        (FileFormat::Parquet, _) => ".parquet",
+        (_, Compression::Gzip) => ".gz",
+        (_, Compression::Zstd) => ".zst",
+        (_, Compression::None) => "",
     }
 }
 
@@ -78,12 +92,23 @@ pub(super) fn line<'a>(
         .ok_or(RecordError::NotLine)
 }
 
-pub(super) fn parquet_properties(compression: Compression) -> WriterProperties {
-    let compression = match compression {
-        Compression::None => parquet::basic::Compression::UNCOMPRESSED,
-        Compression::Gzip => parquet::basic::Compression::GZIP(GzipLevel::default()),
-        Compression::Zstd => parquet::basic::Compression::ZSTD(ZstdLevel::default()),
-    };
+fn codec(compression: Compression) -> Codec {
+    match compression {
+        Compression::None => Codec::UNCOMPRESSED,
+        Compression::Gzip => Codec::GZIP(GzipLevel::default()),
+        Compression::Zstd => Codec::ZSTD(ZstdLevel::default()),
+    }
+}
+
+pub(super) fn table_codec(compression: Option<TableCompression>) -> Codec {
+    match compression {
+        Some(TableCompression::None) => Codec::UNCOMPRESSED,
+        Some(TableCompression::Snappy) => Codec::SNAPPY,
+        Some(TableCompression::Zstd) | None => codec(Compression::Zstd),
+    }
+}
+
+pub(super) fn parquet_properties(compression: Codec) -> WriterProperties {
     let properties = WriterProperties::builder().set_compression(compression);
     properties.set_created_by("anabranch".to_owned()).build()
 }
@@ -124,7 +149,7 @@ enum Compressor {
 impl Encoder {
     fn new(content: &Content, compression: Compression) -> Result<Self, EncodeError> {
         if let Content::Parquet(table) = content {
-            let properties = Some(parquet_properties(compression));
+            let properties = Some(parquet_properties(codec(compression)));
             let writer = ArrowWriter::try_new(Vec::new(), Arc::clone(&table.schema), properties)?;
             return Ok(Self::Parquet(Arc::clone(table), Box::new(writer)));
         }
@@ -147,6 +172,10 @@ impl Encoder {
         for record in records {
             match content {
                 Content::Lines(added) => bytes.extend_from_slice(&line(added, record)?),
+                Content::Text => {
+                    let data = record.data.as_ref();
+                    bytes.extend_from_slice(data.strip_suffix(b"\n").unwrap_or(data));
+                }
                 Content::Rows(mapper) => write_line(mapper, record, &mut bytes)?,
                 Content::Raw | Content::Parquet(_) => {
                     bytes.extend_from_slice(record.data.as_ref());

@@ -9,12 +9,15 @@ use anabranch_crds::pipe::{IcebergTarget, Mapping};
 use anabranch_domain::with_causes;
 use async_trait::async_trait;
 use iceberg::arrow::schema_to_arrow_schema;
-use iceberg::spec::TableMetadata;
+use iceberg::spec::{Schema, TableMetadata};
 use iceberg::{Catalog as _, CatalogBuilder as _, Error, ErrorKind, TableIdent};
 use iceberg_catalog_rest::RestCatalog;
+use parquet::basic::Compression as Codec;
 
 use super::earlier::EarlierFiles;
+use super::encoding::table_codec;
 use super::iceberg_commit::CommitOnce;
+use super::iceberg_creation::Creation;
 use super::iceberg_partitions::check_spec;
 use super::iceberg_storage::S3StorageFactory;
 use super::prepared::prepare_values;
@@ -34,6 +37,8 @@ pub(crate) struct IcebergTable {
     name: String,
     pipe: String,
     mapping: Mapping,
+    codec: Codec,
+    creation: Option<Creation>,
     /// As of the last time that the table was loaded.
     columns: RwLock<Arc<Table>>,
     earlier: EarlierFiles,
@@ -41,7 +46,7 @@ pub(crate) struct IcebergTable {
 }
 
 impl IcebergTable {
-    /// Opens a table that exists.
+    /// Opens a table that exists, or one that [`Target::prepare`] creates.
     pub(crate) async fn open(
         pipe: &DesiredPipe,
         settings: &IcebergTarget,
@@ -59,15 +64,27 @@ impl IcebergTable {
             .await
             .map_err(failed)?;
         let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
-        let loaded = catalog.load_table(&table).await.map_err(failed)?;
+        let mut mapping = pipe.mapping.clone();
+        let creation = settings.create.as_ref();
+        let creation = creation
+            .map(|it| Creation::new(it, &mut mapping))
+            .transpose()?;
+        let columns = if let Some(creation) = &creation {
+            columns_of(&creation.schema, &mapping)?
+        } else {
+            let loaded = catalog.load_table(&table).await.map_err(failed)?;
+            columns(loaded.metadata(), &mapping)?
+        };
         Ok(Self {
-            columns: RwLock::new(columns(loaded.metadata(), &pipe.mapping)?),
+            columns: RwLock::new(columns),
+            codec: table_codec(settings.compression),
+            creation,
             catalog,
             token: connection.token,
             table,
             name: name.clone(),
             pipe: pipe.name.clone(),
-            mapping: pipe.mapping.clone(),
+            mapping,
             earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
@@ -75,6 +92,12 @@ impl IcebergTable {
 
     /// Notices new and widened columns.
     fn update(&self, metadata: &TableMetadata) -> Result<Arc<Table>, DeliveryError> {
+        if self.creation.as_ref().is_some_and(|it| !it.owns(metadata)) {
+            let name = &self.name;
+            return Err(DeliveryError::Gone(format!(
+                "the table {name} exists, but this channel or pipe has not created it: choose another name, or drop it"
+            )));
+        }
         let columns = columns(metadata, &self.mapping)?;
         let mut known = self.columns.write().unwrap_or_else(PoisonError::into_inner);
         // The rows of checked records belong to the known columns.
@@ -88,7 +111,12 @@ impl IcebergTable {
         if result.is_err() {
             self.token.renew_soon();
         }
-        result.map_err(|error| failure(&self.name, &error))
+        result.map_err(|error| {
+            if self.creation.is_some() && is_missing(&error) {
+                return DeliveryError::Gone(format!("the table {} has been deleted", self.name));
+            }
+            failure(&self.name, &error)
+        })
     }
 
     /// `None` if the table has the files of the batch.
@@ -124,7 +152,8 @@ impl IcebergTable {
         let columns = self.update(table.metadata())?;
         // Each attempt has other names, so that it replaces no file of a commit that is under way.
         let prefix = format!("{}{:08x}", commit.file_prefix(), fastrand::u32(..));
-        let files = iceberg_files::write(&table, &columns, prefix, batch.records).await;
+        let files =
+            iceberg_files::write(&table, &columns, (prefix, self.codec), batch.records).await;
         let files = files.map_err(|error| {
             // The table may have changed since the records were checked.
             let rejected = rejections(&columns.mapper, batch.records).err();
@@ -144,7 +173,24 @@ impl Target for IcebergTable {
         CAPABILITIES
     }
 
+    async fn prepare(&self, has_started: bool) -> Result<(), DeliveryError> {
+        let Some(creation) = &self.creation else {
+            return Ok(());
+        };
+        let table = match self.catalog.load_table(&self.table).await {
+            Err(error) if is_missing(&error) && !has_started => {
+                let created = creation.create(&self.catalog, &self.table).await;
+                created.map_err(|error| failure(&self.name, &error))?
+            }
+            loaded => self.of_catalog(loaded)?,
+        };
+        self.update(table.metadata()).map(drop)
+    }
+
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
+        if let Some(creation) = &self.creation {
+            creation.rules.check(record)?;
+        }
         let columns = self.columns.read().unwrap_or_else(PoisonError::into_inner);
         prepare_values(&columns.mapper, record, &self.unmapped)
     }
@@ -176,10 +222,21 @@ impl Target for IcebergTable {
 
 fn columns(metadata: &TableMetadata, mapping: &Mapping) -> Result<Arc<Table>, DeliveryError> {
     check_spec(metadata)?;
-    let schema = schema_to_arrow_schema(metadata.current_schema());
+    columns_of(metadata.current_schema(), mapping)
+}
+
+fn columns_of(schema: &Schema, mapping: &Mapping) -> Result<Arc<Table>, DeliveryError> {
+    let schema = schema_to_arrow_schema(schema);
     let schema =
         schema.map_err(|error| DeliveryError::Configuration(error.message().to_owned()))?;
     Table::of_schema(schema, mapping).map(Arc::new)
+}
+
+fn is_missing(error: &Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound
+    )
 }
 
 /// No error of a catalog or a store is about a record. The library passes on those of this crate as causes.
@@ -188,9 +245,9 @@ fn failure(table: &str, error: &Error) -> DeliveryError {
         return own.clone();
     }
     match error.kind() {
-        ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound => DeliveryError::Configuration(
-            format!("the table {table} does not exist: create it, with a column for each field"),
-        ),
+        _ if is_missing(error) => DeliveryError::Configuration(format!(
+            "the table {table} does not exist: create it, with a column for each field"
+        )),
         ErrorKind::FeatureUnsupported => DeliveryError::Configuration(error.message().to_owned()),
         // With the status and the response of the catalog.
         _ => connection_failure(error, with_causes(error)),

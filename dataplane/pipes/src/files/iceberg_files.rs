@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use anabranch_crds::pipe::Compression;
 use arrow_array::RecordBatch;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{DataFile, DataFileFormat, PartitionKey, Struct, TableMetadata};
@@ -15,6 +14,7 @@ use iceberg::writer::file_writer::location_generator::{
 use iceberg::writer::file_writer::rolling_writer::RollingFileWriterBuilder;
 use iceberg::writer::{IcebergWriter as _, IcebergWriterBuilder as _};
 use iceberg::{Error, ErrorKind, Result};
+use parquet::basic::Compression as Codec;
 use tokio::task::yield_now;
 
 use super::concurrency;
@@ -41,13 +41,13 @@ impl LocationGenerator for ShortLocations {
 pub(super) async fn write(
     table: &iceberg::table::Table,
     columns: &Table,
-    prefix: String,
+    (prefix, codec): (String, Codec),
     records: &[UserRecord],
 ) -> Result<Vec<DataFile>> {
     let metadata = table.metadata();
     let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
     let writers = DataFileWriterBuilder::new(RollingFileWriterBuilder::new_with_default_file_size(
-        ParquetWriterBuilder::new(parquet_properties(Compression::Zstd), Arc::clone(schema)),
+        ParquetWriterBuilder::new(parquet_properties(codec), Arc::clone(schema)),
         table.file_io().clone(),
         ShortLocations(DefaultLocationGenerator::new(metadata)?),
         DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),

@@ -6,14 +6,18 @@
 use std::collections::{BTreeMap, HashSet};
 
 use anabranch_crds::DesiredPipe;
-use anabranch_crds::pipe::{Compression, Decoding, FileFormat, Mapping, S3Target, TimePartition};
+use anabranch_crds::pipe::{
+    Compression, Decoding, FileFormat, KeyTemplate, Mapping, S3Target, TimePartition,
+};
 use anabranch_wire::versioned_json::decode;
+use jiff::civil::DateTime;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::bucket::Bucket;
 use super::earlier::EarlierFiles;
+use super::encoding::template_extension;
 use super::partition::Partitioner;
 use crate::batch::{Batch, Origin, UserRecord};
 use crate::decode::RecordError;
@@ -34,6 +38,8 @@ struct Layout {
     partition_by_time: Option<TimePartition>,
     /// Only the columns of the folders.
     mapping: Mapping,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key_template: Option<String>,
 }
 
 #[derive(Debug)]
@@ -57,9 +63,8 @@ impl Layout {
 
     /// Whether the path in this layout can be computed from a record that was made for `other`. If not, it is written again.
     fn follows_from(&self, other: &Self, record: &UserRecord) -> bool {
-        // `Raw` is not decoded by default, which changes nothing in a plain document.
-        let is_decoded_alike = (self.format == FileFormat::Raw)
-            == (other.format == FileFormat::Raw)
+        // `Raw` and `Text` are not decoded by default, which changes nothing in a plain document.
+        let is_decoded_alike = self.format.keeps_bytes() == other.format.keeps_bytes()
             || (!record.is_decoded && record.json().is_ok());
         let is_same = (self.decode, self.transforms) == (other.decode, other.transforms);
         !self.reads_data() || self.names_records() || (is_same && is_decoded_alike)
@@ -88,6 +93,7 @@ impl Naming {
             partition_by: settings.partition_by.clone(),
             partition_by_time: time.cloned(),
             mapping,
+            key_template: settings.key_template.clone(),
         };
         Self::with(layout, settings.clone(), bucket)
     }
@@ -194,6 +200,11 @@ impl Naming {
                 folders.map(|(folder, all)| (self.bucket.old_path(&folder, batch.name), all));
             return Ok(files.collect());
         }
+        if let Some(template) = &self.layout.key_template {
+            let path = self.templated_path(template, batch.name, attempt)?;
+            let file = (!records.is_empty()).then(|| (path, records.to_vec()));
+            return Ok(file.into_iter().collect());
+        }
         let partitions = group_by(records, |it| self.partitioner.partition(it))?.into_iter();
         let files = partitions.map(|(partition, records)| {
             let mut name = vec![batch.name.to_owned()];
@@ -207,6 +218,30 @@ impl Naming {
             (self.bucket.path(&folder, &name.join("-")), records)
         });
         Ok(files.collect())
+    }
+
+    /// The time is the one that starts the name of the batch, so a later worker finds the same path.
+    fn templated_path(
+        &self,
+        template: &str,
+        name: &str,
+        attempt: usize,
+    ) -> Result<Path, DeliveryError> {
+        let invalid = |reason: &str| DeliveryError::Configuration(format!("keyTemplate: {reason}"));
+        let template = KeyTemplate::parse(template).map_err(invalid)?;
+        let time = name.split_once('Z').map_or(name, |(time, _)| time);
+        let time: DateTime = time.parse().map_err(|_| invalid("the batch has no time"))?;
+        let suffix = match attempt {
+            0 => name.to_owned(),
+            _ => format!("{name}-{attempt}"),
+        };
+        let extension = template_extension(self.layout.format, self.layout.compression);
+        let path = Path::parse(template.key(time, &suffix, extension));
+        path.map_err(|error| invalid(&error.to_string()))
+    }
+
+    pub(super) fn key_template(&self) -> Option<&str> {
+        self.layout.key_template.as_deref()
     }
 }
 

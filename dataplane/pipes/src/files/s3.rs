@@ -24,6 +24,7 @@ use crate::targets::{Capabilities, DeliveryError, ShardStates, Target};
 pub(crate) struct S3Files {
     naming: Naming,
     format: Format,
+    only_json: bool,
     earlier: EarlierFiles,
     unmapped: UnmappedFields,
 }
@@ -31,6 +32,7 @@ pub(crate) struct S3Files {
 #[derive(Debug)]
 enum Format {
     Raw,
+    Text,
     Lines(Arc<AddedFields>),
     Parquet(Box<ParquetColumns>),
 }
@@ -45,6 +47,7 @@ impl S3Files {
         // GZIP is read by every tool, but within Parquet files Zstandard is as well, and is much faster.
         let (format, compression) = match settings.format {
             FileFormat::Raw => (Format::Raw, Compression::None),
+            FileFormat::Text => (Format::Text, Compression::Gzip),
             FileFormat::JsonLines => {
                 let added = AddedFields::new(&pipe.mapping);
                 (Format::Lines(added.into()), Compression::Gzip)
@@ -56,9 +59,11 @@ impl S3Files {
         };
         let encoding = (settings.format, settings.compression.unwrap_or(compression));
         let bucket = Bucket::new(&pipe.name, &settings.location, encoding, connector)?;
+        let bucket = bucket.with_storage_class(settings.storage_class.clone());
         Ok(Self {
             naming: Naming::new(pipe, settings, encoding.1, &bucket),
             format,
+            only_json: settings.only_json == Some(true),
             earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
@@ -73,8 +78,15 @@ impl Target for S3Files {
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         self.naming.partitioner.partition(record)?;
+        if self.only_json {
+            record.json()?;
+        }
         match &self.format {
             Format::Raw => {}
+            Format::Text => {
+                simdutf8::basic::from_utf8(record.data.as_ref())
+                    .map_err(|_| RecordError::NotText)?;
+            }
             Format::Lines(added) => drop(line(added, record)?),
             Format::Parquet(columns) => columns.check(record, &self.unmapped)?,
         }
@@ -84,6 +96,7 @@ impl Target for S3Files {
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         let content = match &self.format {
             Format::Raw => Content::Raw,
+            Format::Text => Content::Text,
             Format::Lines(added) => Content::Lines(Arc::clone(added)),
             Format::Parquet(columns) => Content::Parquet(columns.table().await?),
         };
@@ -113,6 +126,9 @@ impl Target for S3Files {
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        if let Some(template) = self.naming.key_template() {
+            return Ok(format!("write it to {template}"));
+        }
         let batch = Batch {
             name: "TIME",
             ..*batch

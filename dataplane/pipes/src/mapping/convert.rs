@@ -198,6 +198,13 @@ impl<'a> Converter<'a> {
         if is_for_database {
             return Some(Value::Text(text));
         }
+        // RFC 3339 gives a time of day an offset, and that of UTC changes nothing.
+        if (self.reader, kind) == (Reader::File, &DataType::Time)
+            && let Some(time) = text.strip_suffix('Z').or(text.strip_suffix("+00:00"))
+            && time.contains(':')
+        {
+            return time::parse_time_of_day(time, None).map(Value::Time);
+        }
         // "202601" is a month or a date, and hardly a day in the year 2524.
         if *kind == DataType::Date && notation.unit.is_none() && time::is_day_count(&text) {
             return None;
@@ -314,6 +321,8 @@ fn bytes(text: &str, length: Option<usize>, notation: Notation) -> Option<Vec<u8
     let digits = text.replacen('-', "", if is_uuid { 4 } else { 0 });
     let hex = hex::decode(digits).ok().filter(fits);
     match (notation.encoding, base64, hex) {
+        // The encoding may be meant for another part of a nested column.
+        (_, _, uuid) if is_uuid => uuid,
         (Some(BinaryEncoding::Base64), bytes, _) | (Some(BinaryEncoding::Hex), _, bytes) => bytes,
         (None, Some(_), Some(_)) if !text.is_empty() => None,
         (None, base64, hex) => base64.or(hex),

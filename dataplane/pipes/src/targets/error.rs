@@ -17,6 +17,9 @@ pub(crate) enum DeliveryError {
     /// The batch waits as well, and the text says what to change.
     #[error("{0}")]
     Configuration(String),
+    /// The table that the pipe has created is deleted or replaced. The pipe stops, and starts again until it is back.
+    #[error("{0}")]
+    Gone(String),
     /// The target has another checkpoint than this worker expects. The engine asks for it again, and continues there.
     #[error("the target has another position than expected")]
     Superseded,

@@ -85,6 +85,12 @@ pub(crate) enum Confirmation {
 pub(crate) trait Target: Debug + Send + Sync {
     fn capabilities(&self) -> Capabilities;
 
+    /// Called by the owner of a pipe before its first batch, and not in a dry run. `has_started`: what the target creates for a
+    /// channel must exist by now.
+    async fn prepare(&self, _has_started: bool) -> Result<(), DeliveryError> {
+        Ok(())
+    }
+
     /// Rejects a record that the target could never take, with the reason. Every record passes here before it is in a batch.
     /// May set [`UserRecord::prepared`].
     fn check(&self, _record: &mut UserRecord) -> Result<(), RecordError> {

@@ -20,6 +20,8 @@ pub enum TokenKind {
     ReceiptHandle = 7,
     /// `NextToken` of `ListQueues`.
     ListQueues = 8,
+    /// `NextToken` of `ListChannels`.
+    ListChannels = 9,
 }
 
 impl TokenKind {
@@ -28,7 +30,8 @@ impl TokenKind {
         match self {
             Self::ShardIterator => 512,
             Self::ReceiptHandle => 1024,
-            Self::ListQueues
+            Self::ListChannels
+            | Self::ListQueues
             | Self::ListStreams
             | Self::ListShards
             | Self::ListStreamConsumers

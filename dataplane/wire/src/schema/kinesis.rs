@@ -1,11 +1,13 @@
-//! The shapes of `kinesis/2013-12-02` that the offered operations use, under AWS's names.
+//! The shapes of `kinesis/2013-12-02` that the operations use, under AWS's names.
 //!
 //! Bounds are those of AWS's newest published model. Where the real service was observed to differ from the model, the
 //! table follows the service, and a comment says so. AWS prints the values of an enum in the order of a Java hash table
 //! with 32 buckets. That order was recorded for iterator types, stream modes and metrics.
 
+mod channels;
 mod queues;
 
+pub(crate) use channels::*;
 pub(crate) use queues::*;
 
 use super::{Length, Pattern, Shape, Structured};

@@ -60,6 +60,9 @@ fn text(rules: &'static StringRules) -> BoxedStrategy<String> {
         let unanchored = pattern.model.trim_start_matches('^').trim_end_matches('$');
         return string_regex(&unanchored.replace(r"\d", "[0-9]"))
             .expect("a pattern of the model")
+            .prop_filter("too short", |text| {
+                text.len() >= rules.length.min.unwrap_or(0)
+            })
             .boxed();
     }
     let lengths = few(rules.length);

@@ -1,0 +1,145 @@
+//! The `Pipe` objects of channels as a [`ChannelStore`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anabranch_catalog::pipes::{ChannelStore, PipeCatalogError};
+use anabranch_crds::{Pipe, labels};
+use futures_util::future::BoxFuture;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
+use kube::core::DeserializeGuard;
+use kube::runtime::watcher::Config;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::follow_all;
+use crate::pipes::{catalog_error, text_entries};
+
+/// How long a write waits for the watch, so that the counts of this gateway include it.
+const WATCH_WAIT_MAX: Duration = Duration::from_millis(500);
+
+type Answer<'a, T> = BoxFuture<'a, Result<T, PipeCatalogError>>;
+
+pub struct ChannelPipes {
+    objects: kube::Api<Pipe>,
+    guarded: kube::Api<DeserializeGuard<Pipe>>,
+    secrets: kube::Api<Secret>,
+    /// The stream of each pipe, by its name.
+    watched: watch::Sender<BTreeMap<String, Option<String>>>,
+}
+
+impl ChannelPipes {
+    pub fn new(client: &kube::Client, namespace: &str) -> Self {
+        Self {
+            objects: kube::Api::namespaced(client.clone(), namespace),
+            guarded: kube::Api::namespaced(client.clone(), namespace),
+            secrets: kube::Api::namespaced(client.clone(), namespace),
+            watched: watch::Sender::new(BTreeMap::new()),
+        }
+    }
+
+    /// Keeps [`ChannelStore::streams`] current, until the future is dropped.
+    pub async fn follow(&self) {
+        follow_all(
+            self.guarded.clone(),
+            Config::default().labels(labels::CHANNEL),
+            "the pipes of channels",
+            kube::ResourceExt::name_any,
+            |pipe| pipe.0.as_ref().ok().map(|it| it.spec.stream.clone()),
+            |all| drop(self.watched.send_replace(all.clone())),
+        )
+        .await;
+    }
+
+    async fn wait_for_watch(&self, name: &str, exists: bool) {
+        let mut watched = self.watched.subscribe();
+        let seen = async { drop(watched.wait_for(|it| it.contains_key(name) == exists).await) };
+        // A timeout is no error: the write has happened.
+        let _ = timeout(WATCH_WAIT_MAX, seen).await;
+    }
+
+    async fn create_whole(&self, pipe: &Pipe) -> Result<bool, PipeCatalogError> {
+        // The API server drops the fields that its definition lacks, and the pipe would then write other files.
+        let trial = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        match unless_outdated(self.objects.create(&trial, pipe).await, &[409])? {
+            Some(stored) if stored.spec == pipe.spec => {}
+            Some(_) => {
+                let reason =
+                    "the definition of Pipe is that of an earlier release: upgrade the CRDs";
+                return Err(PipeCatalogError::Rejected(reason.to_owned()));
+            }
+            None => return Ok(false),
+        }
+        let created = self.objects.create(&PostParams::default(), pipe).await;
+        Ok(unless_outdated(created, &[409])?.is_some())
+    }
+}
+
+/// `None` for the statuses which say that another writer was first.
+fn unless_outdated<T>(
+    result: kube::Result<T>,
+    statuses: &[u16],
+) -> Result<Option<T>, PipeCatalogError> {
+    match result {
+        Err(kube::Error::Api(it)) if statuses.contains(&it.code) => Ok(None),
+        result => result.map(Some).map_err(catalog_error),
+    }
+}
+
+impl ChannelStore for ChannelPipes {
+    fn list(&self) -> Answer<'_, Vec<Pipe>> {
+        Box::pin(async {
+            let params = ListParams::default().labels(labels::CHANNEL);
+            let listed = self.guarded.list(&params).await.map_err(catalog_error)?;
+            Ok(listed.into_iter().filter_map(|it| it.0.ok()).collect())
+        })
+    }
+
+    fn streams(&self) -> Vec<String> {
+        self.watched.borrow().values().flatten().cloned().collect()
+    }
+
+    fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>> {
+        Box::pin(async move {
+            let secret = self.secrets.get_opt(&name).await;
+            Ok(secret.map_err(catalog_error)?.map(text_entries))
+        })
+    }
+
+    fn create(&self, pipe: Pipe) -> Answer<'_, bool> {
+        Box::pin(async move {
+            let is_created = self.create_whole(&pipe).await?;
+            if is_created {
+                self.wait_for_watch(&pipe.name_any(), true).await;
+            }
+            Ok(is_created)
+        })
+    }
+
+    /// `after` has the version of `before`.
+    fn replace(&self, _: Pipe, after: Pipe) -> Answer<'_, bool> {
+        Box::pin(async move {
+            let (name, params) = (after.name_any(), PostParams::default());
+            let replaced = self.objects.replace(&name, &params, &after).await;
+            Ok(unless_outdated(replaced, &[404, 409])?.is_some())
+        })
+    }
+
+    fn delete(&self, pipe: Pipe) -> Answer<'_, ()> {
+        Box::pin(async move {
+            let params = DeleteParams::default().preconditions(Preconditions {
+                resource_version: None,
+                uid: pipe.uid(),
+            });
+            let name = pipe.name_any();
+            unless_outdated(self.guarded.delete(&name, &params).await, &[404, 409])?;
+            self.wait_for_watch(&name, false).await;
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,223 @@
+//! Creates, finds, changes and deletes channels in a [`ChannelStore`]. The caller has checked the permissions for Kinesis.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_catalog::pipes::{ChannelStore, PipeCatalogError};
+use anabranch_domain::Timestamp;
+use anabranch_domain::access::Caller;
+use anabranch_domain::catalog::{Account, Stream, StreamMode, StreamStatus};
+use anabranch_wire::shapes::{CreateChannelInput, UpdateChannelInput};
+use anabranch_wire::{ApiError, ErrorKind};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+use tracing::warn;
+
+use crate::manifest::Manifest;
+use crate::role::{Role, role_secret, schema_entry};
+use crate::{Channel, Destination, Settings, invalid_argument, request, validation};
+
+/// One to a bucket, and one to a table.
+pub const CHANNELS_PER_STREAM: u32 = 2;
+/// A worker writes the status of a `Pipe` at any time.
+const CONFLICTS_MAX: usize = 5;
+/// How long a creation waits for the earlier ones.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
+
+pub struct Channels {
+    store: Arc<dyn ChannelStore>,
+    /// The least `DataFreshnessInSeconds`.
+    freshness_min: i32,
+    /// Held from the count of a stream's channels to the creation of the next.
+    creation: Mutex<()>,
+}
+
+/// What a new channel gets besides its request.
+pub struct NewChannel<'a> {
+    pub caller: &'a Caller,
+    pub account: &'a Account,
+    pub stream: &'a Stream,
+    pub now: Timestamp,
+    /// Becomes the ID.
+    pub random: u128,
+}
+
+impl Channels {
+    pub fn new(store: Arc<dyn ChannelStore>, freshness_min: Option<i32>) -> Arc<Self> {
+        Arc::new(Self {
+            store,
+            freshness_min: freshness_min.unwrap_or(*request::FRESHNESS_SECS.start()),
+            creation: Mutex::new(()),
+        })
+    }
+
+    /// The channels of a stream, or of all. Asks nobody, so it can be a moment behind.
+    pub fn count(&self, stream: Option<&str>) -> usize {
+        let streams = self.store.streams().into_iter();
+        streams
+            .filter(|it| stream.is_none_or(|name| it == name))
+            .count()
+    }
+
+    /// All channels, by their names.
+    pub async fn list(&self) -> Result<Vec<Channel>, ApiError> {
+        let pipes = self.store.list().await.map_err(failed)?;
+        let mut channels: Vec<_> = pipes.into_iter().filter_map(Channel::of).collect();
+        channels.sort_unstable_by(|a, b| a.settings.name.cmp(&b.settings.name));
+        Ok(channels)
+    }
+
+    /// As for streams, the partition of the ARN is ignored.
+    pub async fn find(&self, account: &Account, arn: &str) -> Result<Option<Channel>, ApiError> {
+        let wanted = arn.splitn(3, ':').nth(2);
+        let mut channels = self.list().await?.into_iter();
+        Ok(channels.find(|it| it.arn(account).splitn(3, ':').nth(2) == wanted))
+    }
+
+    pub async fn create(
+        &self,
+        input: CreateChannelInput,
+        new: NewChannel<'_>,
+    ) -> Result<Channel, ApiError> {
+        let (account, stream) = (new.account, new.stream);
+        let id = format!("{:016x}", new.random >> 64);
+        let (mut settings, freshness) = request::settings(input, &id, self.freshness_min)?;
+        settings.created_at = new.now.as_millis().cast_signed();
+        settings.stream_created_at = stream.created.as_millis().cast_signed();
+        let entries = self.store.secret(role_secret(&settings.role)).await;
+        let role = Role::pass(
+            &settings.role,
+            entries.map_err(failed)?,
+            new.caller,
+            account,
+        )?;
+        check_stream(account, stream)?;
+        let manifest = Manifest {
+            schema: self.schema(&settings).await?,
+            id: &id,
+            settings: &settings,
+            stream: stream.name.as_str(),
+            account,
+            role: &role,
+        };
+        let pipe = manifest.build()?;
+        let mut channel = Channel::new(id, settings, pipe);
+        channel.set_freshness(freshness);
+        self.insert(account, &channel).await?;
+        Ok(channel)
+    }
+
+    async fn insert(&self, account: &Account, channel: &Channel) -> Result<(), ApiError> {
+        let (name, account) = (&channel.settings.name, account.id);
+        let exists = || {
+            let message = format!("Channel {name} under account {account} already exists.");
+            ApiError::new(ErrorKind::ResourceInUseException, message)
+        };
+        let turn = timeout(TURN_WAIT_MAX, self.creation.lock()).await;
+        let _turn = turn.map_err(|_| unavailable())?;
+        let others = self.list().await?;
+        if others.iter().any(|it| it.settings.name == *name) {
+            return Err(exists());
+        }
+        let (stream, kind) = (channel.stream(), channel.settings.destination.kind());
+        if (others.iter()).any(|it| it.stream() == stream && it.settings.destination.kind() == kind)
+        {
+            let message = format!(
+                "Stream {stream} under account {account} already has a channel to {kind}. Limit: 1."
+            );
+            return Err(ApiError::new(ErrorKind::LimitExceededException, message));
+        }
+        let is_created = self.store.create(channel.manifest()).await;
+        is_created.map_err(failed)?.then_some(()).ok_or_else(exists)
+    }
+
+    async fn schema(&self, settings: &Settings) -> Result<String, ApiError> {
+        let (Destination::Table(_), Some(arn)) =
+            (&settings.destination, &settings.records.gsr_schema_arn)
+        else {
+            return Ok(String::new());
+        };
+        let (secret, entry) = schema_entry(arn);
+        let entries = self.store.secret(secret.clone()).await.map_err(failed)?;
+        entries.and_then(|mut it| it.remove(entry)).ok_or_else(|| {
+            let message =
+                format!("Schema {arn} not found: it is the entry {entry} of the Secret {secret}.");
+            ApiError::new(ErrorKind::ResourceNotFoundException, message)
+        })
+    }
+
+    pub async fn update(
+        &self,
+        account: &Account,
+        channel: Channel,
+        input: &UpdateChannelInput,
+    ) -> Result<Channel, ApiError> {
+        let update = |channel: &mut Channel| request::update(channel, input, self.freshness_min);
+        self.change(account, channel, update).await
+    }
+
+    /// Stores what `change` makes of the newest version of `channel`.
+    pub async fn change(
+        &self,
+        account: &Account,
+        mut channel: Channel,
+        change: impl Fn(&mut Channel) -> Result<(), ApiError>,
+    ) -> Result<Channel, ApiError> {
+        let arn = channel.arn(account);
+        for _ in 0..CONFLICTS_MAX {
+            let before = channel.pipe.clone();
+            change(&mut channel)?;
+            let is_replaced = self.store.replace(before, channel.manifest()).await;
+            if is_replaced.map_err(failed)? {
+                return Ok(channel);
+            }
+            let newest = self.find(account, &arn).await?;
+            channel = newest.ok_or_else(|| not_found(&arn))?;
+        }
+        Err(unavailable())
+    }
+
+    pub async fn delete(&self, channel: Channel) -> Result<(), ApiError> {
+        self.store.delete(channel.pipe).await.map_err(failed)
+    }
+}
+
+fn check_stream(account: &Account, stream: &Stream) -> Result<(), ApiError> {
+    let subject = format!("Stream {} under account {}", stream.name, account.id);
+    if stream.mode != StreamMode::OnDemand {
+        let message = format!("{subject} is in Provisioned mode. Channels require On-Demand mode.");
+        return Err(validation(message));
+    }
+    let key = stream.encryption.as_ref();
+    if key.is_some_and(|it| it.as_str().ends_with("alias/aws/kinesis")) {
+        return Err(validation(format!(
+            "{subject} is encrypted with aws/kinesis. Channels require a customer managed key, or no encryption."
+        )));
+    }
+    if !matches!(stream.status, StreamStatus::Active | StreamStatus::Updating) {
+        let status = stream.status.as_str();
+        let message = format!("{subject} not ACTIVE, instead in state {status}");
+        return Err(ApiError::new(ErrorKind::ResourceInUseException, message));
+    }
+    Ok(())
+}
+
+pub fn not_found(arn: &str) -> ApiError {
+    let message = format!("Channel {arn} not found.");
+    ApiError::new(ErrorKind::ResourceNotFoundException, message)
+}
+
+fn unavailable() -> ApiError {
+    let message = "The channels are temporarily unavailable. Retry the request.";
+    ApiError::new(ErrorKind::ServiceUnavailable, message)
+}
+
+fn failed(error: PipeCatalogError) -> ApiError {
+    warn!(%error, "cannot read or write the pipes of channels");
+    match error {
+        PipeCatalogError::Rejected(reason) => {
+            invalid_argument(format!("The pipe of the channel is refused: {reason}"))
+        }
+        _ => unavailable(),
+    }
+}

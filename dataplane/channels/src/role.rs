@@ -1,0 +1,122 @@
+//! The Secrets that stand for an IAM role and for a registry of AWS Glue. Pure.
+//!
+//! Their names have a prefix, so a caller reaches only Secrets that were made for channels.
+
+use std::collections::BTreeMap;
+
+use anabranch_crds::pipe::{S3Location, SecretKey, TargetTls};
+use anabranch_domain::access::Caller;
+use anabranch_domain::catalog::Account;
+use anabranch_wire::{ApiError, ErrorKind};
+
+use crate::invalid_argument;
+
+const CA: &str = "ca.crt";
+/// The limit of Kubernetes.
+const NAME_CHARS_MAX: usize = 253;
+
+pub(crate) type Entries = BTreeMap<String, String>;
+
+/// The Secret of a role that the caller may pass. Has no `Debug`, because it contains keys.
+pub(crate) struct Role {
+    pub secret: String,
+    entries: Entries,
+}
+
+/// The Secret of `arn:aws:iam::ACCOUNT:role/PATH/NAME`.
+pub(crate) fn role_secret(arn: &str) -> String {
+    secret_name("channel-role-", arn.rsplit('/').next().unwrap_or_default())
+}
+
+/// The Secret and its entry for `arn:aws:glue:REGION:ACCOUNT:schema/REGISTRY/NAME`.
+pub(crate) fn schema_entry(arn: &str) -> (String, &str) {
+    let mut parts = arn.rsplit('/');
+    let (name, registry) = (parts.next(), parts.next().unwrap_or_default());
+    let secret = secret_name("channel-schemas-", registry);
+    (secret, name.unwrap_or_default())
+}
+
+fn secret_name(prefix: &str, name: &str) -> String {
+    let name = name.to_ascii_lowercase();
+    let name = name.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
+    let name = prefix.chars().chain(name.chars());
+    name.take(NAME_CHARS_MAX).collect()
+}
+
+impl Role {
+    /// Stands in for `iam:PassRole`: a caller with limited permissions must be among the `callers` of the Secret.
+    pub(crate) fn pass(
+        arn: &str,
+        entries: Option<Entries>,
+        caller: &Caller,
+        account: &Account,
+    ) -> Result<Self, ApiError> {
+        let (secret, user) = (role_secret(arn), caller.user_arn().as_str());
+        let callers = entries.as_ref().and_then(|it| it.get("callers"));
+        let callers = callers.map_or("", String::as_str);
+        let is_listed = callers.split_whitespace().any(|pattern| {
+            let prefix = pattern.strip_suffix('*');
+            prefix.map_or(pattern == user, |it| user.starts_with(it))
+        });
+        if !is_listed && !caller.is_unlimited_in(account.id) {
+            let message = format!(
+                "User: {user} is not authorized to perform: iam:PassRole on resource: {arn} because the entry callers of the \
+                 Secret {secret} does not name the user"
+            );
+            return Err(ApiError::new(ErrorKind::AccessDeniedException, message));
+        }
+        let missing = || invalid_argument(format!("The role {arn} needs the Secret {secret}."));
+        let entries = entries.ok_or_else(missing)?;
+        let role = Self { secret, entries };
+        role.require("AWS_ACCESS_KEY_ID")?;
+        role.require("AWS_SECRET_ACCESS_KEY")?;
+        Ok(role)
+    }
+
+    pub(crate) fn entry(&self, key: &str) -> Option<&str> {
+        let value = self.entries.get(key).map(|it| it.trim());
+        value.filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn require(&self, key: &str) -> Result<&str, ApiError> {
+        let secret = &self.secret;
+        let missing = || invalid_argument(format!("The Secret {secret} needs the entry {key}."));
+        self.entry(key).ok_or_else(missing)
+    }
+
+    /// `None` for AWS.
+    pub(crate) fn endpoint(&self) -> Option<&str> {
+        self.entry("AWS_ENDPOINT_URL")
+    }
+
+    pub(crate) fn region(&self, account: &Account) -> String {
+        let given = self.entry("AWS_REGION");
+        given.map_or_else(|| account.region.to_string(), str::to_owned)
+    }
+
+    pub(crate) fn tls(&self) -> Option<TargetTls> {
+        self.entry(CA).map(|_| TargetTls {
+            ca: Some(SecretKey {
+                name: self.secret.clone(),
+                key: CA.to_owned(),
+            }),
+            client_certificate: None,
+        })
+    }
+
+    /// The root of the bucket `arn:aws:s3:::NAME`.
+    pub(crate) fn bucket(&self, arn: &str, owner: &str, account: &Account) -> S3Location {
+        // Other stores have no AWS accounts, and some refuse every request with the header.
+        let is_aws = (self.endpoint()).is_none_or(|it| it.contains(".amazonaws.com"));
+        S3Location {
+            bucket: arn.rsplit(':').next().unwrap_or_default().to_owned(),
+            prefix: String::new(),
+            endpoint: self.endpoint().map(str::to_owned),
+            region: self.region(account),
+            credentials: Some(self.secret.clone()),
+            tls: self.tls(),
+            expected_owner: is_aws.then(|| owner.to_owned()),
+            kms_key: None,
+        }
+    }
+}

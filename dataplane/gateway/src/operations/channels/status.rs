@@ -1,0 +1,38 @@
+//! Reads what the workers report about the pipes of channels.
+
+use std::collections::HashMap;
+
+use anabranch_channels::{Channel, ChannelStatus, Observed};
+use anabranch_domain::access::Caller;
+use anabranch_domain::catalog::Snapshot;
+use anabranch_status::shapes::Level;
+use anabranch_wire::ApiError;
+use anabranch_wire::pipe_state::{HEALTH, PipeStarts};
+use serde::Deserialize as _;
+
+use crate::own_operations::pipe_reports;
+use crate::services::Services;
+
+/// By the name of the pipe.
+pub(super) struct Statuses(HashMap<String, Observed>);
+
+impl Statuses {
+    pub(super) async fn read(services: &Services, caller: &Caller) -> Result<Self, ApiError> {
+        let entries = pipe_reports(services, caller).await?;
+        let pipes = anabranch_status::pipes(&entries, &[], services.now()).into_iter();
+        let observed = pipes.filter_map(|pipe| {
+            let health = entries.get(&format!("{HEALTH}{}", pipe.pipe_name))?;
+            let observed = Observed {
+                starts: PipeStarts::deserialize(&health["starts"]).unwrap_or_default(),
+                problem: (pipe.level != Level::Ok || pipe.is_paused).then_some(pipe.state),
+            };
+            Some((pipe.pipe_name, observed))
+        });
+        Ok(Self(observed.collect()))
+    }
+
+    pub(super) fn of(&self, snapshot: &Snapshot, channel: &Channel) -> ChannelStatus {
+        let has_stream = snapshot.streams.contains_key(channel.stream());
+        ChannelStatus::of(channel, has_stream, self.0.get(channel.pipe_name()))
+    }
+}

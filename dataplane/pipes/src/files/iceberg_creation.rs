@@ -1,0 +1,151 @@
+//! The table of `iceberg.create`: its schema, its partitions and its owner.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use anabranch_crds::pipe::table_schema::{DECIMAL_PRECISION, Field, FieldType, columns};
+use anabranch_crds::pipe::{BinaryEncoding, ColumnSource, Mapping, NewTable};
+use iceberg::spec::{
+    ListType, MapType, NestedField, NestedFieldRef, PartitionSpec, PrimitiveType, Schema,
+    StructType, TableMetadata, Transform, Type,
+};
+use iceberg::table::Table;
+use iceberg::{Catalog as _, ErrorKind, TableCreation, TableIdent};
+use iceberg_catalog_rest::RestCatalog;
+
+use super::json_schema::JsonSchema;
+use crate::targets::DeliveryError;
+
+/// The property of a table with [`NewTable::owner`].
+const OWNER: &str = "anabranch.owner";
+
+#[derive(Debug)]
+pub(super) struct Creation {
+    pub(super) schema: Schema,
+    pub(super) rules: JsonSchema,
+    partitions: PartitionSpec,
+    owner: Option<String>,
+}
+
+impl Creation {
+    /// Adds to `mapping` that binary columns have Base64, as the schema says.
+    pub(super) fn new(settings: &NewTable, mapping: &mut Mapping) -> Result<Self, DeliveryError> {
+        let invalid = |error: &dyn std::fmt::Display| {
+            DeliveryError::Configuration(format!("the schema of the table is not valid: {error}"))
+        };
+        let partition = settings.partition_by_hour.as_deref();
+        let fields = columns(&settings.schema, partition).map_err(|it| invalid(&it))?;
+        for field in fields.iter().filter(|it| it.kind.has_binary()) {
+            let source = mapping.entry(field.name.clone());
+            source.or_insert_with(|| ColumnSource {
+                encoding: Some(BinaryEncoding::Base64),
+                ..ColumnSource::default()
+            });
+        }
+        let schema = Schema::builder().with_fields(FieldIds(0).fields(&fields));
+        let schema = schema.build().map_err(|it| invalid(&it))?;
+        Ok(Self {
+            partitions: by_hour(&schema, partition).map_err(|it| invalid(&it))?,
+            schema,
+            rules: JsonSchema::compile(&settings.schema).map_err(|it| invalid(&it))?,
+            owner: settings.owner.clone(),
+        })
+    }
+
+    /// Whether the pipe may write to this table.
+    pub(super) fn owns(&self, metadata: &TableMetadata) -> bool {
+        self.owner.is_none() || metadata.properties().get(OWNER) == self.owner.as_ref()
+    }
+
+    /// Returns the table of this name, also if another call has created it first.
+    pub(super) async fn create(
+        &self,
+        catalog: &RestCatalog,
+        table: &TableIdent,
+    ) -> iceberg::Result<Table> {
+        let namespace = table.namespace();
+        let mut created = catalog.create_table(namespace, self.request(table)).await;
+        if matches!(&created, Err(it) if it.kind() == ErrorKind::NamespaceNotFound) {
+            match catalog.create_namespace(namespace, HashMap::new()).await {
+                Err(error) if error.kind() != ErrorKind::NamespaceAlreadyExists => {
+                    return Err(error);
+                }
+                _ => created = catalog.create_table(namespace, self.request(table)).await,
+            }
+        }
+        match created {
+            Err(it) if it.kind() == ErrorKind::TableAlreadyExists => {
+                catalog.load_table(table).await
+            }
+            created => created,
+        }
+    }
+
+    fn request(&self, table: &TableIdent) -> TableCreation {
+        TableCreation::builder()
+            .name(table.name().to_owned())
+            .schema(self.schema.clone())
+            .partition_spec(self.partitions.clone().into_unbound())
+            .properties(self.owner.clone().map(|it| (OWNER.to_owned(), it)))
+            .build()
+    }
+}
+
+fn by_hour(schema: &Schema, column: Option<&str>) -> iceberg::Result<PartitionSpec> {
+    let mut spec = PartitionSpec::builder(Arc::new(schema.clone()));
+    if let Some(column) = column {
+        // Manifests are Avro files, whose names have no periods.
+        let mut name = format!("{}_hour", column.replace('.', "_"));
+        while schema.field_by_name(&name).is_some() {
+            name.push('_');
+        }
+        spec = spec.add_partition_field(column, name, Transform::Hour)?;
+    }
+    spec.build()
+}
+
+/// The last ID that was given out. The catalog assigns its own.
+struct FieldIds(i32);
+
+impl FieldIds {
+    fn next(&mut self) -> i32 {
+        self.0 += 1;
+        self.0
+    }
+
+    fn fields(&mut self, fields: &[Field]) -> Vec<NestedFieldRef> {
+        let fields = fields.iter().map(|it| {
+            NestedField::new(self.next(), &it.name, self.kind(&it.kind), it.is_required).into()
+        });
+        fields.collect()
+    }
+
+    fn kind(&mut self, kind: &FieldType) -> Type {
+        Type::Primitive(match kind {
+            FieldType::Boolean => PrimitiveType::Boolean,
+            FieldType::Int => PrimitiveType::Int,
+            FieldType::Long => PrimitiveType::Long,
+            FieldType::Double => PrimitiveType::Double,
+            FieldType::Decimal { scale } => PrimitiveType::Decimal {
+                precision: DECIMAL_PRECISION,
+                scale: *scale,
+            },
+            FieldType::String => PrimitiveType::String,
+            FieldType::Binary => PrimitiveType::Binary,
+            FieldType::Uuid => PrimitiveType::Uuid,
+            FieldType::Date => PrimitiveType::Date,
+            FieldType::Time => PrimitiveType::Time,
+            FieldType::Timestamptz => PrimitiveType::Timestamptz,
+            FieldType::List(element) => {
+                let element = NestedField::list_element(self.next(), self.kind(element), false);
+                return Type::List(ListType::new(element.into()));
+            }
+            FieldType::Map(value) => {
+                let key = Type::Primitive(PrimitiveType::String);
+                let map = MapType::optional(self.next(), key, self.next(), self.kind(value));
+                return Type::Map(map);
+            }
+            FieldType::Struct(fields) => return Type::Struct(StructType::new(self.fields(fields))),
+        })
+    }
+}

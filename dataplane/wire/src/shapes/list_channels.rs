@@ -1,0 +1,46 @@
+//! `ListChannels`: lists the channels of the account or of some streams.
+
+use crate::structure::structure;
+use crate::timestamp::Timestamp;
+
+structure! {
+    ListChannelsInput {
+        stream_filter: Option<Vec<StreamFilter>> = "StreamFilter": STREAM_FILTER_LIST,
+        max_results: Option<i32> = "MaxResults": LIST_CHANNELS_INPUT_LIMIT,
+        next_token: Option<String> = "NextToken": NEXT_TOKEN,
+    }
+}
+
+structure! {
+    StreamFilter {
+        stream_arn: String = "StreamARN": STREAM_ARN,
+        stream_creation_timestamp: Option<Timestamp> = "StreamCreationTimestamp": TIMESTAMP,
+    }
+}
+
+structure! {
+    ListChannelsOutput {
+        channel_summaries: Vec<ChannelSummary> = "ChannelSummaries": CHANNEL_SUMMARY_LIST,
+        next_token: Option<String> = "NextToken": NEXT_TOKEN,
+    }
+}
+
+structure! {
+    ChannelSummary {
+        channel_name: String = "ChannelName": CHANNEL_NAME,
+        channel_arn: String = "ChannelARN": CHANNEL_ARN,
+        channel_id: String = "ChannelId": CHANNEL_ID,
+        channel_status: String = "ChannelStatus": CHANNEL_STATUS,
+        channel_status_reason: Option<String> = "ChannelStatusReason": CHANNEL_STATUS_REASON,
+        channel_creation_timestamp: Timestamp = "ChannelCreationTimestamp": TIMESTAMP,
+        channel_destination_type: String = "ChannelDestinationType": CHANNEL_DESTINATION_TYPE,
+        streams: Vec<ChannelStreamIdentifier> = "Streams": CHANNEL_STREAM_IDENTIFIER_LIST,
+    }
+}
+
+structure! {
+    ChannelStreamIdentifier {
+        stream_arn: String = "StreamARN": STREAM_ARN,
+        stream_creation_timestamp: Timestamp = "StreamCreationTimestamp": TIMESTAMP,
+    }
+}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable
@@ -13,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from e2e import function_image
-from e2e.installation import Installation
+from e2e.installation import Installation, process_with
 from harness.server import binary
 
 
@@ -161,3 +162,29 @@ def test_a_function_runs_from_its_image_and_a_record_that_crashes_it_is_given_up
         assert [base64.b64decode(it["kinesis"]["data"]) for it in json.loads(document["payload"])["Records"]] == [b"crash"]
         assert document["requestContext"]["condition"] == "RetryAttemptsExhausted"
         assert document["KinesisBatchInfo"]["batchSize"] == 1
+
+
+@pytest.mark.nightly
+def test_a_function_takes_records_again_after_its_probe_has_timed_out(installation: Installation) -> None:
+    installation.cluster.load_image("function", function_image.build)
+    installation.stream("probed", 1)
+    name = f"probed-{os.getpid()}"
+    function = {"image": function_image.NAME, "args": ["app.handler"], "scale": {"min": 1, "max": 1}}
+    installation.pipe(name, {"stream": "probed", "to": {"function": function}})
+    selector = ("--selector", f"anabranch.dev/pipe={name}")
+
+    def container() -> dict:
+        pods = installation.get("pods", *selector)["items"]
+        return pods[0]["status"].get("containerStatuses", [{}])[0] if pods else {}
+
+    installation.until("the function runs", lambda: container().get("ready"), 120)
+    sidecar = process_with(f"--name={name}")
+    if sidecar is None:
+        pytest.skip("the pods run on another machine")
+    os.kill(sidecar, signal.SIGSTOP)
+    time.sleep(12)
+    os.kill(sidecar, signal.SIGCONT)
+    installation.until("the function is restarted", lambda: container()["restartCount"] == 1 and container()["ready"], 120)
+    put(installation, "probed", "later")
+    logs = ("logs", *selector, "--container", "function")
+    installation.until("the record is processed", lambda: "processed later" in installation.kubectl(*logs))

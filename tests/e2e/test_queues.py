@@ -161,3 +161,25 @@ def test_no_record_is_lost_while_a_leader_dies_and_the_stream_is_resharded(own: 
     assert backlog(own, "work")[1] == str(len(workers.deliveries))
     again = own.until("the queue starts afresh", lambda: receive(kinesis, arn))
     assert {(it["ReceiveCount"], it["RecordId"] in workers.acknowledged_at) for it in again} == {(1, True)}
+
+
+@pytest.mark.nightly
+def test_no_record_is_lost_while_all_pods_are_restarted(own: Installation) -> None:
+    own.stream("orders", 4, pool="shared", replication={"factor": 3})
+    own.apply("Queue", "work", WORK)
+    arn = ready_arn(own, "work")
+    (internal,) = (it["metadata"]["name"] for it in own.get("datastreams", "--selector=anabranch.dev/internal")["items"])
+    until_voters(own, internal, 3)
+    before = {it["metadata"]["uid"] for it in own.get("pods")["items"]}
+    with Workers(own, arn) as workers:
+        with Load(own, "orders", producers=2) as load:
+            own.until("the workers have begun", lambda: len(workers.acknowledged_at) > 50)
+            own.kubectl("rollout", "restart", "deployments,statefulsets")
+            own.until("all pods are new", lambda: not before & {it["metadata"]["uid"] for it in own.get("pods")["items"]}, 240)
+            own.until_rolled_out("shared")
+        put = {data for records in load.acknowledged.values() for _, data in records}
+        own.until("every record is acknowledged", lambda: put <= workers.acknowledged_data)
+    assert not workers.late and not workers.failures, (workers.late[:3], workers.failures[:3])
+    repeated = workers.deliveries.total() - len(workers.deliveries)
+    print(f"{len(workers.deliveries)} records, {repeated} second deliveries")
+    assert repeated <= 10 * WORKERS

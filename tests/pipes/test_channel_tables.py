@@ -57,7 +57,9 @@ KINDS = {
     "date": {"type": "string", "format": "date"},
     "timestamp": TIME,
     "list<bigint>": {"type": "array", "items": {"type": ["integer", "null"]}},
-    "struct<city:string,zip:int>": {"properties": {"city": {"type": "string"}, "zip": {"type": ["integer", "null"], "maximum": 2**31 - 1}}},
+    "struct<city:string,zip:int>": {
+        "properties": {"city": {"type": "string"}, "zip": {"type": ["integer", "null"], "maximum": 2**31 - 1}}
+    },
 }
 AWKWARD = {"properties": {"when": TIME} | {name: KINDS[kind] for name, (kind, _) in COLUMNS.items()}}
 

@@ -32,9 +32,13 @@ fn has_credentials(field: &str, value: &Value) -> bool {
         (_, Value::Array(items)) => items.iter().any(|it| has_credentials(field, it)),
         ("headers" | "env", Value::Object(item)) => item.get("value").is_some_and(Value::is_string),
         (_, Value::Object(fields)) => fields.iter().any(|(name, value)| {
-            (field == "properties" && has_word(name)) || has_credentials(name, value)
+            let is_kms_key =
+                name == "s3.sse.key" && value.as_str().is_some_and(|it| it.starts_with("arn:"));
+            (field == "properties" && has_word(name) && !is_kms_key) || has_credentials(name, value)
         }),
         ("command" | "args", Value::String(text)) if has_word(text) => true,
+        // A JSON Schema names its draft by a URL, which the rest of its text would seem to continue.
+        ("schema", Value::String(_)) => false,
         (_, Value::String(text)) => is_url_with_credentials(text),
         _ => false,
     }
@@ -95,6 +99,15 @@ mod tests {
             (json!({ "headers": [reference, value] }), true),
             (json!({ "env": [value] }), true),
             (json!({ "args": ["--password", "pw"] }), true),
+            (
+                json!({ "create": { "schema": r#"{"$schema": "http://json-schema.org/draft-07/schema#", "title": "who?"}"# } }),
+                false,
+            ),
+            (
+                json!({ "properties": { "s3.sse.key": "arn:aws:kms:us-east-1:1:key/1" } }),
+                false,
+            ),
+            (json!({ "properties": { "s3.sse.key": "c2VjcmV0" } }), true),
             (
                 json!({ "properties": { "warehouse": "shop" }, "credentials": "name" }),
                 false,

@@ -4,14 +4,18 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use anabranch_catalog_kube::{QueueObject, QueueStanding};
-use anabranch_crds::{DataStream, Pipe, Queue, ShardPool};
+use anabranch_crds::{DataStream, Pipe, Queue, ShardPool, labels};
 use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
 use kube::{Resource, ResourceExt as _};
 use serde_json::{Value, json};
 
 /// Such annotations are commands, or describe one object.
 const OWN_PREFIX: &str = "anabranch.dev/";
-const KEPT_ANNOTATION: &str = anabranch_crds::labels::AUTOSCALING_PAUSED;
+const KEPT_ANNOTATIONS: [&str; 3] = [
+    labels::AUTOSCALING_PAUSED,
+    labels::CHANNEL_REVISION,
+    labels::CHANNEL_SETTINGS,
+];
 
 fn api<T: Resource<DynamicType = ()>>(
     client: &kube::Client,
@@ -34,7 +38,8 @@ fn manifest<T: Resource<DynamicType = ()>>(object: &impl Resource, spec: &Value)
         return None;
     }
     let mut annotations = object.annotations().clone();
-    annotations.retain(|key, _| !key.starts_with(OWN_PREFIX) || key == KEPT_ANNOTATION);
+    annotations
+        .retain(|key, _| !key.starts_with(OWN_PREFIX) || KEPT_ANNOTATIONS.contains(&key.as_str()));
     Some(json!({
         "apiVersion": T::api_version(&()),
         "kind": T::kind(&()),
@@ -147,10 +152,11 @@ mod tests {
                 serde_json::from_value(json!({ "metadata": metadata })).expect("an object");
             manifest::<ShardPool>(&object, &json!({}))
         };
-        let annotations = json!({ anabranch_crds::labels::DELETE_LOGS: "1", "team": "shop" });
+        let annotations =
+            json!({ labels::DELETE_LOGS: "1", labels::CHANNEL_SETTINGS: "{}", "team": "shop" });
         let kept =
             of(json!({ "name": "a", "uid": "1", "annotations": annotations })).expect("a manifest");
-        let expected = json!({ "name": "a", "labels": {}, "annotations": { "team": "shop" } });
+        let expected = json!({ "name": "a", "labels": {}, "annotations": { labels::CHANNEL_SETTINGS: "{}", "team": "shop" } });
         assert_eq!(kept["metadata"], expected);
         let owner = json!({ "apiVersion": "v", "kind": "DataStream", "name": "a", "uid": "2" });
         assert_eq!(of(json!({ "name": "a", "ownerReferences": [owner] })), None);

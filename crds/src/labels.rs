@@ -12,7 +12,7 @@ pub const PIPE: &str = "anabranch.dev/pipe";
 pub const CHANNEL: &str = "anabranch.dev/channel";
 /// Annotation of such a `Pipe`: the settings of the channel as the API shows them, in JSON.
 pub const CHANNEL_SETTINGS: &str = "anabranch.dev/channel-settings";
-/// Annotation of such a `Pipe`: a number that each `UpdateChannel` raises.
+/// Annotation of such a `Pipe`: a number that `UpdateChannel` raises when it changes the spec.
 pub const CHANNEL_REVISION: &str = "anabranch.dev/channel-revision";
 /// Label of Secrets with access keys for the gateways, with the value `"true"`.
 pub const CREDENTIALS: &str = "anabranch.dev/credentials";

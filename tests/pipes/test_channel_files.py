@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import gzip
 import json
+import os
 import re
+import subprocess
 import time
 from collections.abc import Iterator
 from pipes.channels import ROLE, Channel, role, server_with
-from pipes.deliveries import Delivery
+from pipes.deliveries import KEYS, Delivery
 from pipes.programs import Store, wait_until_stable
 from pipes.stand_ins import StandIn
 from pipes.test_conformance import CASES, exact
@@ -17,7 +19,7 @@ import pyarrow
 import pytest
 
 from harness import kinesis as k
-from harness.server import Server
+from harness.server import Server, binary
 
 SHORT = "--channel-freshness-min=1"
 
@@ -54,7 +56,7 @@ def until_lines(channel: Channel, count: int) -> list[bytes]:
     return lines(channel)
 
 
-def test_json_arrives_exactly_under_the_default_key_and_other_records_are_named(channel):
+def test_json_arrives_exactly_under_the_default_key_and_other_records_are_named(server, channel):
     channel.put([{"before": "the channel"}])
     time.sleep(0.01)
     channel.create()
@@ -69,6 +71,9 @@ def test_json_arrives_exactly_under_the_default_key_and_other_records_are_named(
     (letter,) = channel.until_dead_letters(1)
     assert (letter["shardId"], letter["sequenceNumber"]) == (broken["ShardId"], broken["SequenceNumber"])
     assert letter["errorCode"] == "DESERIALIZATION_ERROR" and "password" not in json.dumps(letter)
+    status = [binary(), "status", channel.stream, "--endpoint-url", server.endpoint]
+    shown = lambda: subprocess.run(status, capture_output=True, text=True, timeout=60, env=os.environ | KEYS).stdout  # noqa: E731
+    k.eventually(lambda: "dead-lettered or discarded: the record is not JSON" in shown(), what="the last error")
 
 
 def test_strings_stay_as_they_are_under_a_template(channel):
@@ -153,6 +158,16 @@ def test_each_record_arrives_once_through_crashes_a_reshard_an_update_and_an_out
         assert wait_until_stable(lambda: len(lines(channel)), 3) == total
         assert sorted(json.loads(line)["id"] for line in lines(channel)) == list(range(total))
         channel.until("ACTIVE")
+
+
+def test_updates_that_change_no_delivery_do_not_delay_it(kinesis, channel):
+    channel.create()
+    channel.put([1])
+    same = {
+        "S3DestinationConfiguration": {"DataFreshnessInSeconds": 1},
+        "LoggingConfiguration": {"CloudWatchLogs": {"Enabled": True}},
+    }
+    k.eventually(lambda: kinesis.update_channel(ChannelARN=channel.arn, **same) and lines(channel), what="the record")
 
 
 def test_a_channel_that_is_created_again_does_not_deliver_what_came_between(kinesis, channel):

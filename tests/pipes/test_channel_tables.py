@@ -32,6 +32,7 @@ ALL_TYPES = {
     "$schema": "http://json-schema.org/draft-04/schema#",
     "type": "object",
     "required": ["id"],
+    "allOf": [{"properties": {"merged": {"type": "integer"}}}],
     "definitions": {"money": {"type": "number", "multipleOf": 0.01, "minimum": 0}},
     "properties": {
         "id": {"type": "integer"},
@@ -108,11 +109,11 @@ def test_the_schema_decides_the_columns_and_the_dead_letters(kinesis, catalog):
     assert [(it.name, re.split("[<]", str(it.field_type))[0], it.required) for it in table.schema().fields] == [
         ("id", "long", True), ("small", "int", False), ("ratio", "double", False), ("price", "decimal(38, 2)", False),
         ("flag", "boolean", False), ("kind", "string", False), ("day", "date", False), ("clock", "time", False),
-        ("tags", "list", False), ("counts", "map", False), ("meta", "struct", True),
+        ("tags", "list", False), ("counts", "map", False), ("meta", "struct", True), ("merged", "long", False),
     ]  # fmt: skip
     assert (table.format_version, [str(it.transform) for it in table.spec().fields]) == (2, ["hour"])
     uid, least = uuid.uuid4(), {"id": 2, "meta": {"at": "2026-01-31T14:30:00+01:00"}}
-    same = {"id": 1, "small": 7, "ratio": 0.5, "flag": True, "kind": "a", "tags": ["x"]}
+    same = {"id": 1, "small": 7, "ratio": 0.5, "flag": True, "kind": "a", "tags": ["x"], "merged": 5}
     whole = same | {"price": 19.99, "day": "2026-01-31", "clock": "12:30:00Z", "counts": {"a": 1}, "dropped": 1}
     whole["meta"] = {"at": AT, "uid": str(uid), "bytes": "abcd"}
     changes = [
@@ -124,7 +125,7 @@ def test_the_schema_decides_the_columns_and_the_dead_letters(kinesis, catalog):
         {"meta": {}},
         {"meta": {"at": "noon"}},
     ]
-    channel.put([whole, *(least | it for it in changes), {"meta": {"at": AT}}, [], b"{", least])
+    channel.put([whole, *(least | it for it in changes), {"meta": {"at": AT}}, [], b"{", least | {"KIND": "c", "Small": "x"}])
     first, second = until_rows(catalog, channel, 2)
     meta = first.pop("meta")
     assert (meta["at"], meta["bytes"]) == (datetime(2026, 1, 31, 12, tzinfo=UTC), b"i\xb7\x1d") and meta["uid"] in (
@@ -155,7 +156,9 @@ def test_awkward_values_arrive_exactly_or_are_dead_lettered(kinesis, catalog):
     assert [case.data for case in kept if case.expected is REJECTED] == []
     assert {case.field.lower() for case in kept} >= set(COLUMNS) - {"id"}
     empty = dict.fromkeys(COLUMNS) | {"when": datetime(2026, 1, 31, 12, tzinfo=UTC)}
-    assert sorted(rows(), key=lambda it: it["id"]) == [empty | {"id": it.id, it.field.lower(): it.expected} for it in kept]
+    # A name in another case is not in the schema.
+    expected = [empty | {"id": it.id} | ({it.field: it.expected} if it.field in COLUMNS else {}) for it in kept]
+    assert sorted(rows(), key=lambda it: it["id"]) == expected
 
 
 def test_records_with_the_header_of_glue(kinesis, catalog):
@@ -203,6 +206,18 @@ def test_each_record_is_one_row_through_crashes_and_a_dropped_table_stays_droppe
     server.start()
     k.eventually(lambda: server.log().rpartition(" ready ")[2].count("has been deleted") > 1, what="two further starts")
     assert channel.describe()["ChannelStatus"] == "FAILED" and not catalog.client.table_exists(channel.table_name)
+    name, value = channel.describe()["ChannelStatusReason"].rpartition("the property ")[2].split("=")
+    catalog.create(channel.table_name, pyarrow.schema([("id", pyarrow.int64())]), properties={name: value})
+    assert until_rows(catalog, channel, 1) == [{"id": 600}]
+    channel.until("ACTIVE")
+
+
+@pytest.mark.nightly
+def test_an_idle_channel_notices_that_its_table_is_dropped(kinesis, catalog):
+    channel = Channel(kinesis, catalog.store, schema="click")
+    channel.create()
+    catalog.client.drop_table(channel.table_name)
+    channel.until("FAILED", "has been deleted")
 
 
 def test_a_pipe_creates_its_table_but_a_dry_run_does_not(server, kinesis, make_stream, start_pipe, catalog, tmp_path):

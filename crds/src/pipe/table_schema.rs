@@ -2,14 +2,16 @@
 //!
 //! Source: <https://docs.aws.amazon.com/streams/latest/dev/data-delivery-st-about.html>
 
+use std::collections::{HashMap, HashSet};
+
 // Unlike that of `serde_json`, this value keeps the order of properties, which becomes that of the columns.
 use serde_yaml::Value;
 
 /// As in AWS Glue Schema Registry.
 const SCHEMA_BYTES_MAX: usize = 170_000;
 const DEPTH_MAX: usize = 16;
-/// With the nested ones. References can multiply them.
-const COLUMNS_MAX: usize = 10_000;
+/// Properties, alternatives and references, each as often as it is used. References can multiply them.
+const PARTS_MAX: usize = 30_000;
 /// References and alternatives between a property and its type.
 const HOPS_MAX: usize = 32;
 /// The precision of every decimal column: the most that Iceberg has.
@@ -61,7 +63,7 @@ pub enum InvalidSchema {
     NoProperties,
     #[error("the schema is nested more than {DEPTH_MAX} times, or refers to itself")]
     TooDeep,
-    #[error("the schema has more than {COLUMNS_MAX} columns")]
+    #[error("the schema has more than {PARTS_MAX} parts once its references are resolved")]
     TooWide,
     #[error("{0} is not in the schema: a reference must have the form #/definitions/NAME")]
     Reference(String),
@@ -73,17 +75,6 @@ pub enum InvalidSchema {
     Partition(String),
 }
 
-impl FieldType {
-    /// Whether it is binary, or has a part that is.
-    pub fn has_binary(&self) -> bool {
-        match self {
-            Self::List(inner) | Self::Map(inner) => inner.has_binary(),
-            Self::Struct(fields) => fields.iter().any(|it| it.kind.has_binary()),
-            other => *other == Self::Binary,
-        }
-    }
-}
-
 /// The columns for `schema`. The column `partition`, a name or a path, is required whatever the schema says.
 pub fn columns(schema: &str, partition: Option<&str>) -> Result<Vec<Field>, InvalidSchema> {
     if schema.len() > SCHEMA_BYTES_MAX {
@@ -93,9 +84,13 @@ pub fn columns(schema: &str, partition: Option<&str>) -> Result<Vec<Field>, Inva
         serde_json::from_str(schema).map_err(|error| InvalidSchema::NotJson(error.to_string()))?;
     let mut reader = Reader {
         root: &root,
-        columns: 0,
+        parts: 0,
     };
-    let (FieldType::Struct(mut fields), _) = reader.read(&root, 0)? else {
+    let whole = Part {
+        node: &root,
+        is_certain: true,
+    };
+    let (FieldType::Struct(mut fields), _) = reader.read(&[whole], 0)? else {
         return Err(InvalidSchema::NoProperties);
     };
     match partition {
@@ -120,75 +115,137 @@ fn require_time(fields: &mut [Field], path: &str) -> bool {
     })
 }
 
+/// A schema that applies to a value.
+#[derive(Clone, Copy)]
+struct Part<'a> {
+    node: &'a Value,
+    /// Whether it applies to every value. An alternative and a condition do not.
+    is_certain: bool,
+}
+
+/// What one schema says about the type of a value.
+#[derive(PartialEq, Eq)]
+enum Shape {
+    Scalar(FieldType),
+    Array,
+    Object,
+}
+
 struct Reader<'a> {
     root: &'a Value,
-    columns: usize,
+    parts: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// The type, and whether the schema allows null. A value without one type is stored as its JSON text.
-    fn read(&mut self, node: &'a Value, depth: usize) -> Result<(FieldType, bool), InvalidSchema> {
-        self.columns += 1;
-        if self.columns > COLUMNS_MAX {
-            return Err(InvalidSchema::TooWide);
-        }
+    /// The type of a value that all of `given` describe, and whether it may be null. A value without one type is stored as its
+    /// JSON text.
+    fn read(
+        &mut self,
+        given: &[Part<'a>],
+        depth: usize,
+    ) -> Result<(FieldType, bool), InvalidSchema> {
         if depth > DEPTH_MAX {
             return Err(InvalidSchema::TooDeep);
         }
-        let (node, has_null_alternative) = self.resolve(node)?;
-        let mut types = type_names(node);
-        let is_nullable = has_null_alternative || types.is_empty() || types.contains(&"null");
-        types.retain(|it| *it != "null");
-        let kind = match types[..] {
-            _ if node.get("enum").is_some() => FieldType::String,
-            ["boolean"] => FieldType::Boolean,
-            ["integer"] => integer(node),
-            ["number"] | ["integer", "number"] | ["number", "integer"] => number(node)?,
-            ["string"] => string(node),
-            ["array"] => FieldType::List(self.read(&node["items"], depth + 1)?.0.into()),
-            ["object"] => self.object(node, depth)?,
-            [] if node.get("properties").is_some() => self.object(node, depth)?,
-            _ => FieldType::String,
+        let mut parts = Vec::new();
+        for part in given {
+            self.expand(*part, 0, &mut parts)?;
+        }
+        let mut certain = parts
+            .iter()
+            .filter(|it| it.is_certain)
+            .map(|it| type_names(it.node));
+        let is_nullable = certain.all(|types| types.is_empty() || types.contains(&"null"));
+        let kind = match shape_of_all(&parts)? {
+            Shape::Scalar(kind) => kind,
+            Shape::Array => FieldType::List(self.member(&parts, "items", depth)?),
+            Shape::Object => self.object(&parts, depth)?,
         };
         Ok((kind, is_nullable))
     }
 
-    fn object(&mut self, node: &'a Value, depth: usize) -> Result<FieldType, InvalidSchema> {
-        let Some(properties) = node["properties"].as_mapping().filter(|it| !it.is_empty()) else {
-            let (value, _) = self.read(&node["additionalProperties"], depth + 1)?;
-            return Ok(FieldType::Map(value.into()));
-        };
-        let required = node["required"].as_sequence();
-        let fields = properties.iter().map(|(name, property)| {
-            let (kind, is_nullable) = self.read(property, depth + 1)?;
+    fn member(
+        &mut self,
+        parts: &[Part<'a>],
+        keyword: &str,
+        depth: usize,
+    ) -> Result<Box<FieldType>, InvalidSchema> {
+        let members = parts.iter().filter_map(|it| {
+            Some(Part {
+                node: it.node.get(keyword)?,
+                ..*it
+            })
+        });
+        Ok(self.read(&members.collect::<Vec<_>>(), depth + 1)?.0.into())
+    }
+
+    /// Each property of any part becomes a field, so that no value which the schema names is dropped.
+    fn object(&mut self, parts: &[Part<'a>], depth: usize) -> Result<FieldType, InvalidSchema> {
+        let (mut names, mut properties) = (Vec::new(), HashMap::<_, Vec<_>>::new());
+        for part in parts {
+            for (name, node) in part.node["properties"].as_mapping().into_iter().flatten() {
+                let known = properties.entry(name).or_default();
+                names.extend(known.is_empty().then_some(name));
+                known.push(Part { node, ..*part });
+            }
+        }
+        if names.is_empty() {
+            return self
+                .member(parts, "additionalProperties", depth)
+                .map(FieldType::Map);
+        }
+        let certain = parts.iter().filter(|it| it.is_certain);
+        let required = certain.filter_map(|it| it.node["required"].as_sequence());
+        let required: HashSet<_> = required.flatten().collect();
+        let fields = names.into_iter().map(|name| {
+            let (kind, is_nullable) = self.read(&properties[name], depth + 1)?;
             Ok(Field {
                 name: name.as_str().unwrap_or_default().to_owned(),
                 kind,
-                is_required: !is_nullable && required.is_some_and(|it| it.contains(name)),
+                is_required: !is_nullable && required.contains(name),
             })
         });
         fields.collect::<Result<_, _>>().map(FieldType::Struct)
     }
 
-    /// Follows references, and alternatives of which only one is not null. Returns whether there was a null.
-    fn resolve(&self, mut node: &'a Value) -> Result<(&'a Value, bool), InvalidSchema> {
-        let mut has_null = false;
-        for _ in 0..HOPS_MAX {
-            if let Some(reference) = node["$ref"].as_str() {
-                let missing = || InvalidSchema::Reference(reference.to_owned());
-                node = self.find(reference).ok_or_else(missing)?;
-                continue;
-            }
-            let choices = ["anyOf", "oneOf", "allOf"].into_iter();
-            let choices = choices.filter_map(|it| node[it].as_sequence()).flatten();
-            let (nulls, others): (Vec<_>, Vec<_>) = choices.partition(|it| it["type"] == "null");
-            let is_described = node.get("type").or(node.get("properties")).is_some();
-            match others[..] {
-                [only] if !is_described => (node, has_null) = (only, has_null || !nulls.is_empty()),
-                _ => return Ok((node, has_null)),
-            }
+    /// Adds `part`, or what it refers to, and the schemas that it combines.
+    fn expand(
+        &mut self,
+        part: Part<'a>,
+        hops: usize,
+        parts: &mut Vec<Part<'a>>,
+    ) -> Result<(), InvalidSchema> {
+        self.parts += 1;
+        if self.parts > PARTS_MAX {
+            return Err(InvalidSchema::TooWide);
         }
-        Err(InvalidSchema::TooDeep)
+        if hops > HOPS_MAX {
+            return Err(InvalidSchema::TooDeep);
+        }
+        let Part { node, is_certain } = part;
+        if let Some(reference) = node["$ref"].as_str() {
+            let missing = || InvalidSchema::Reference(reference.to_owned());
+            let node = self.find(reference).ok_or_else(missing)?;
+            return self.expand(Part { node, is_certain }, hops + 1, parts);
+        }
+        parts.push(part);
+        let listed = |keyword| node[keyword].as_sequence().into_iter().flatten();
+        let dependent = node["dependencies"]
+            .as_mapping()
+            .into_iter()
+            .flat_map(|it| it.values());
+        let conditional = ["if", "then", "else"]
+            .into_iter()
+            .filter_map(|it| node.get(it));
+        let possible = listed("anyOf")
+            .chain(listed("oneOf"))
+            .chain(conditional)
+            .chain(dependent);
+        let all = listed("allOf").map(|it| (it, is_certain));
+        for (node, is_certain) in all.chain(possible.map(|it| (it, false))) {
+            self.expand(Part { node, is_certain }, hops + 1, parts)?;
+        }
+        Ok(())
     }
 
     fn find(&self, reference: &str) -> Option<&'a Value> {
@@ -198,6 +255,37 @@ impl<'a> Reader<'a> {
             node.get(name.replace("~1", "/").replace("~0", "~"))
         })
     }
+}
+
+/// That of the first certain part with one, or the one that all other parts agree on.
+fn shape_of_all(parts: &[Part<'_>]) -> Result<Shape, InvalidSchema> {
+    let mut possible = Vec::new();
+    for part in parts {
+        match shape(part.node)? {
+            Some(shape) if part.is_certain => return Ok(shape),
+            shape => possible.extend(shape),
+        }
+    }
+    possible.dedup();
+    let agreed = possible.pop().filter(|_| possible.is_empty());
+    Ok(agreed.unwrap_or(Shape::Scalar(FieldType::String)))
+}
+
+/// `None` if the schema allows any type, or only null.
+fn shape(node: &Value) -> Result<Option<Shape>, InvalidSchema> {
+    let mut types = type_names(node);
+    types.retain(|it| *it != "null");
+    Ok(Some(Shape::Scalar(match types[..] {
+        _ if node.get("enum").is_some() => FieldType::String,
+        [] => return Ok(node.get("properties").map(|_| Shape::Object)),
+        ["object"] => return Ok(Some(Shape::Object)),
+        ["array"] => return Ok(Some(Shape::Array)),
+        ["boolean"] => FieldType::Boolean,
+        ["integer"] => integer(node),
+        ["number"] | ["integer", "number"] | ["number", "integer"] => number(node)?,
+        ["string"] => string(node),
+        _ => FieldType::String,
+    })))
 }
 
 fn type_names(node: &Value) -> Vec<&str> {
@@ -301,6 +389,31 @@ mod tests {
         ] {
             assert_eq!(column(property), Ok((kind, is_required)), "{property}");
         }
+    }
+
+    #[test]
+    fn the_properties_of_combined_schemas_are_fields() {
+        let property = r#"{
+            "properties": {"own": {}},
+            "allOf": [{"required": ["all"], "properties": {"all": {"type": "integer"}, "own": {"type": "boolean"}}}],
+            "oneOf": [{"required": ["one"], "properties": {"one": {"type": "number"}, "both": {"type": "number"}}},
+                      {"properties": {"both": {"type": "boolean"}}}],
+            "then": {"properties": {"then": {"type": "boolean"}}},
+            "dependencies": {"own": {"properties": {"dependent": {"type": "boolean"}}}, "all": ["own"]}}"#;
+        let expected = [
+            ("own", T::Boolean),
+            ("all", T::Long),
+            ("one", T::Double),
+            ("both", T::String),
+            ("then", T::Boolean),
+            ("dependent", T::Boolean),
+        ];
+        let expected = expected.map(|(name, kind)| Field {
+            name: name.to_owned(),
+            kind,
+            is_required: name == "all",
+        });
+        assert_eq!(column(property), Ok((T::Struct(expected.into()), false)));
     }
 
     #[test]

@@ -142,7 +142,7 @@ impl Channel {
     }
 
     /// In seconds.
-    fn freshness(&self) -> i32 {
+    pub(crate) fn freshness(&self) -> i32 {
         let window = self.pipe.spec.batch.window.as_deref();
         let seconds = window.and_then(quantity::duration).map(|it| it.as_secs());
         let seconds = seconds.and_then(|it| it.try_into().ok());

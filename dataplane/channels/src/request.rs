@@ -195,7 +195,12 @@ pub(crate) fn update(
         }
     };
     if let Some(seconds) = seconds {
-        channel.set_freshness(freshness(seconds, freshness_min)?);
+        let seconds = freshness(seconds, freshness_min)?;
+        // A new revision restarts the pipe, and with it the wait for its batch.
+        if seconds != channel.freshness() {
+            channel.set_freshness(seconds);
+            channel.revise();
+        }
     }
     if let Some(given) = input.logging_configuration.clone() {
         let (given, before) = (given.cloud_watch_logs, channel.settings.logging.clone());
@@ -205,6 +210,5 @@ pub(crate) fn update(
             log_stream_name: given.log_stream_name.or(before.log_stream_name),
         };
     }
-    channel.revise();
     Ok(())
 }

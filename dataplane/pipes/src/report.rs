@@ -19,6 +19,7 @@ use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
 use crate::spread::Load;
 use crate::stored::ShareReport;
+use crate::targets::shorten;
 
 /// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]
@@ -302,8 +303,18 @@ impl PipeReport {
         self.lock().sent += records;
     }
 
-    pub(crate) fn given_up(&self, records: u64) {
-        self.lock().given_up += records;
+    /// Each change of the last error is a write, so dead letters replace it only now and then.
+    pub(crate) fn given_up(&self, records: u64, reason: &str) {
+        let mut facts = self.lock();
+        facts.given_up += records;
+        let is_old = |since: &SystemTime| since.elapsed().is_ok_and(|it| it > RATE_INTERVAL);
+        if facts.last_error.as_ref().is_none_or(|(at, _)| is_old(at)) {
+            let error = format!(
+                "records were dead-lettered or discarded: {}",
+                shorten(reason.as_bytes())
+            );
+            facts.last_error = Some((SystemTime::now(), error));
+        }
     }
 
     /// Notes that records of a shard have expired unread: those with these ordinals, or an unknown number.

@@ -165,7 +165,7 @@ fn check_new_queue(
     .map_err(|it| denied(&it))
 }
 
-/// Refuses `action` on the channel `arn` unless `caller` has the permission. `channel` is `None` if it does not exist.
+/// Refuses `action` on the channel `arn` unless `caller` has the permission. `channel` is `None` if it is not known.
 pub(crate) fn check_channel(
     snapshot: &Snapshot,
     caller: &Caller,

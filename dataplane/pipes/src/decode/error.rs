@@ -15,6 +15,8 @@ pub(crate) enum RecordError {
     NotGlue,
     #[error("the header of the record says zlib, but it cannot be decompressed: {0}")]
     Zlib(String),
+    #[error("the record is not JSON")]
+    InvalidJson,
     #[error("the record is not text in UTF-8")]
     NotText,
     #[error("the record violates the schema: {0}")]

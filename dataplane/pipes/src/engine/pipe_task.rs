@@ -32,6 +32,8 @@ use crate::targets::DeliveryError;
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a target that stores checkpoints is asked whether it still has them.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a channel looks whether it still has its table. The response of a catalog lists all snapshots.
+const TABLE_INTERVAL: Duration = Duration::from_secs(20);
 /// How long a stop waits for batches that are being sent.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A start that takes longer is reported.
@@ -178,6 +180,9 @@ impl PipeTask {
         if run.checkpoint_target().is_some() {
             tasks.spawn(watch_target(Arc::clone(&run)));
         }
+        if is_owner && pipe.channel_revision.is_some() {
+            tasks.spawn(watch_table(Arc::clone(&run)));
+        }
         if is_owner {
             let replays = Replays {
                 builder,
@@ -254,6 +259,17 @@ async fn watch_target(run: Arc<Run>) -> Result<(), Stop> {
         // An outage matters only to records, and their lanes report it.
         if matches!(run.tasks.unless_stopped(asking).await?, Ok(true)) {
             return Err(Stop::Superseded);
+        }
+    }
+}
+
+/// Stops a channel whose table is gone, which its next batch would notice only minutes later.
+async fn watch_table(run: Arc<Run>) -> Result<(), Stop> {
+    loop {
+        run.tasks.unless_stopped(sleep(TABLE_INTERVAL)).await?;
+        let asking = within(run.capabilities.timeout, run.outputs.target.refresh());
+        if let Err(DeliveryError::Gone(problem)) = run.tasks.unless_stopped(asking).await? {
+            return Err(Stop::Problem(problem));
         }
     }
 }

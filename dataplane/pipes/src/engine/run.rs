@@ -323,7 +323,8 @@ impl Run {
             }
         }
         self.given_up.fetch_add(part.records.len() as u64, Relaxed);
-        self.report.given_up(part.records.len() as u64);
+        self.report
+            .given_up(part.records.len() as u64, &part.verdict.reason);
         self.report.clear(place);
         Ok(())
     }

@@ -64,16 +64,13 @@ impl IcebergTable {
             .await
             .map_err(failed)?;
         let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
-        let mut mapping = pipe.mapping.clone();
-        let creation = settings.create.as_ref();
-        let creation = creation
-            .map(|it| Creation::new(it, &mut mapping))
-            .transpose()?;
+        let creation = settings.create.as_ref().map(Creation::new).transpose()?;
         let columns = if let Some(creation) = &creation {
-            columns_of(&creation.schema, &mapping)?
+            columns(&creation.schema, &pipe.mapping, true)?
         } else {
             let loaded = catalog.load_table(&table).await.map_err(failed)?;
-            columns(loaded.metadata(), &mapping)?
+            check_spec(loaded.metadata())?;
+            columns(loaded.metadata().current_schema(), &pipe.mapping, false)?
         };
         Ok(Self {
             columns: RwLock::new(columns),
@@ -84,7 +81,7 @@ impl IcebergTable {
             table,
             name: name.clone(),
             pipe: pipe.name.clone(),
-            mapping,
+            mapping: pipe.mapping.clone(),
             earlier: EarlierFiles::default(),
             unmapped: UnmappedFields::default(),
         })
@@ -92,13 +89,18 @@ impl IcebergTable {
 
     /// Notices new and widened columns.
     fn update(&self, metadata: &TableMetadata) -> Result<Arc<Table>, DeliveryError> {
-        if self.creation.as_ref().is_some_and(|it| !it.owns(metadata)) {
-            let name = &self.name;
-            return Err(DeliveryError::Gone(format!(
-                "the table {name} exists, but this channel or pipe has not created it: choose another name, or drop it"
-            )));
+        if let Some(creation) = self.creation.as_ref().filter(|it| !it.owns(metadata)) {
+            return Err(creation.gone(
+                &self.name,
+                "exists, but this channel or pipe has not created it",
+            ));
         }
-        let columns = columns(metadata, &self.mapping)?;
+        check_spec(metadata)?;
+        let columns = columns(
+            metadata.current_schema(),
+            &self.mapping,
+            self.creation.is_some(),
+        )?;
         let mut known = self.columns.write().unwrap_or_else(PoisonError::into_inner);
         // The rows of checked records belong to the known columns.
         if known.schema != columns.schema {
@@ -111,11 +113,9 @@ impl IcebergTable {
         if result.is_err() {
             self.token.renew_soon();
         }
-        result.map_err(|error| {
-            if self.creation.is_some() && is_missing(&error) {
-                return DeliveryError::Gone(format!("the table {} has been deleted", self.name));
-            }
-            failure(&self.name, &error)
+        result.map_err(|error| match &self.creation {
+            Some(creation) if is_missing(&error) => creation.gone(&self.name, "has been deleted"),
+            _ => failure(&self.name, &error),
         })
     }
 
@@ -220,16 +220,19 @@ impl Target for IcebergTable {
     }
 }
 
-fn columns(metadata: &TableMetadata, mapping: &Mapping) -> Result<Arc<Table>, DeliveryError> {
-    check_spec(metadata)?;
-    columns_of(metadata.current_schema(), mapping)
-}
-
-fn columns_of(schema: &Schema, mapping: &Mapping) -> Result<Arc<Table>, DeliveryError> {
+fn columns(
+    schema: &Schema,
+    mapping: &Mapping,
+    is_checked: bool,
+) -> Result<Arc<Table>, DeliveryError> {
     let schema = schema_to_arrow_schema(schema);
     let schema =
         schema.map_err(|error| DeliveryError::Configuration(error.message().to_owned()))?;
-    Table::of_schema(schema, mapping).map(Arc::new)
+    let mut table = Table::of_schema(schema, mapping)?;
+    if is_checked {
+        table.mapper = table.mapper.after_json_schema();
+    }
+    Ok(Arc::new(table))
 }
 
 fn is_missing(error: &Error) -> bool {

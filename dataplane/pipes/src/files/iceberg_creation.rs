@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use anabranch_crds::pipe::NewTable;
 use anabranch_crds::pipe::table_schema::{DECIMAL_PRECISION, Field, FieldType, columns};
-use anabranch_crds::pipe::{BinaryEncoding, ColumnSource, Mapping, NewTable};
 use iceberg::spec::{
     ListType, MapType, NestedField, NestedFieldRef, PartitionSpec, PrimitiveType, Schema,
     StructType, TableMetadata, Transform, Type,
@@ -28,20 +28,12 @@ pub(super) struct Creation {
 }
 
 impl Creation {
-    /// Adds to `mapping` that binary columns have Base64, as the schema says.
-    pub(super) fn new(settings: &NewTable, mapping: &mut Mapping) -> Result<Self, DeliveryError> {
+    pub(super) fn new(settings: &NewTable) -> Result<Self, DeliveryError> {
         let invalid = |error: &dyn std::fmt::Display| {
             DeliveryError::Configuration(format!("the schema of the table is not valid: {error}"))
         };
         let partition = settings.partition_by_hour.as_deref();
         let fields = columns(&settings.schema, partition).map_err(|it| invalid(&it))?;
-        for field in fields.iter().filter(|it| it.kind.has_binary()) {
-            let source = mapping.entry(field.name.clone());
-            source.or_insert_with(|| ColumnSource {
-                encoding: Some(BinaryEncoding::Base64),
-                ..ColumnSource::default()
-            });
-        }
         let schema = Schema::builder().with_fields(FieldIds(0).fields(&fields));
         let schema = schema.build().map_err(|it| invalid(&it))?;
         Ok(Self {
@@ -55,6 +47,17 @@ impl Creation {
     /// Whether the pipe may write to this table.
     pub(super) fn owns(&self, metadata: &TableMetadata) -> bool {
         self.owner.is_none() || metadata.properties().get(OWNER) == self.owner.as_ref()
+    }
+
+    /// Says how to continue after `what` has happened to the table.
+    pub(super) fn gone(&self, table: &str, what: &str) -> DeliveryError {
+        let owner = self.owner.iter();
+        let property: String = owner
+            .flat_map(|it| [", with the property ", OWNER, "=", it])
+            .collect();
+        DeliveryError::Gone(format!(
+            "the table {table} {what}: the records wait for a table of this name{property}"
+        ))
     }
 
     /// Returns the table of this name, also if another call has created it first.

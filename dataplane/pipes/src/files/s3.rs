@@ -78,8 +78,8 @@ impl Target for S3Files {
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         self.naming.partitioner.partition(record)?;
-        if self.only_json {
-            record.json()?;
+        if self.only_json && record.json().is_err() {
+            return Err(RecordError::InvalidJson);
         }
         match &self.format {
             Format::Raw => {}

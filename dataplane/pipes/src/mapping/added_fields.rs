@@ -37,6 +37,7 @@ impl AddedFields {
             root => Some(root?),
         };
         let mut converter = Converter {
+            ignores_case: true,
             reader: Reader::File,
             unmapped: Vec::new(),
         };

@@ -31,6 +31,8 @@ pub(super) enum Reader {
 /// Converts the values of one document.
 pub(super) struct Converter<'a> {
     pub(super) reader: Reader,
+    /// Whether a column takes a field whose name differs in case.
+    pub(super) ignores_case: bool,
     /// The fields without a column.
     pub(super) unmapped: Vec<Cow<'a, str>>,
 }
@@ -52,7 +54,7 @@ impl<'a> Converter<'a> {
             }
         }
         for (name, node) in others {
-            match columns.ignoring_case(&name) {
+            match columns.ignoring_case(&name).filter(|_| self.ignores_case) {
                 Some(index) if nodes[index].is_none() => nodes[index] = Some(node),
                 _ => self.unmapped.push(name),
             }

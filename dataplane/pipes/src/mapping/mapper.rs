@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use anabranch_crds::pipe::{Mapping, Metadata};
+use anabranch_crds::pipe::{BinaryEncoding, Mapping, Metadata};
 
 use super::convert::{Converter, Reader};
+use super::source::Notation;
 use super::value::write_object;
 use super::{Column, Columns, Found, Source, Value};
 use crate::batch::UserRecord;
@@ -23,6 +24,8 @@ pub(crate) struct Mapper {
     /// Whether a column has the whole record, so that no field is lost.
     keeps_data: bool,
     reader: Reader,
+    /// See [`Self::after_json_schema`].
+    follows_schema: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -82,7 +85,17 @@ impl Mapper {
             columns,
             sources,
             reader,
+            follows_schema: false,
         })
+    }
+
+    /// For documents that a JSON Schema has checked. A name in another case was not checked, so no column takes it. Binary data
+    /// is in Base64.
+    pub(crate) fn after_json_schema(self) -> Self {
+        Self {
+            follows_schema: true,
+            ..self
+        }
     }
 
     /// Unique in the process.
@@ -114,7 +127,12 @@ impl Mapper {
         };
         let mut converter = Converter {
             reader: self.reader,
+            ignores_case: !self.follows_schema,
             unmapped: Vec::new(),
+        };
+        let plain = Notation {
+            encoding: self.follows_schema.then_some(BinaryEncoding::Base64),
+            ..Notation::default()
         };
         let nodes = root.map(|root| converter.match_fields(&self.columns, root));
         let mut values = Vec::with_capacity(self.sources.len());
@@ -128,7 +146,7 @@ impl Mapper {
                 // The column does not take the field with its name, unless its path says so.
                 converter.unmapped.push(Cow::Borrowed(&column.name));
             }
-            let notation = source.as_ref().map(Source::notation).unwrap_or_default();
+            let notation = source.as_ref().map_or(plain, Source::notation);
             values.push(converter.convert(column, found, notation)?);
         }
         let mut unmapped = converter.unmapped;

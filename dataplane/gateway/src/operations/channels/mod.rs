@@ -46,6 +46,8 @@ pub(crate) async fn execute(
     };
     if let Some(arn) = (request.text("ChannelARN")).or_else(|| request.text("ResourceARN")) {
         let snapshot = services.snapshot();
+        // First without the channel, so that a caller without the action causes no request to Kubernetes.
+        authorize::check_channel(&snapshot, caller, action, arn, None)?;
         let found = channels.find(&snapshot.account, arn).await?;
         authorize::check_channel(&snapshot, caller, action, arn, found.as_ref())?;
         call_rates::admit(services, &request)?;

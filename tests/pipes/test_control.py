@@ -21,6 +21,16 @@ def anabranch(server: Server, *arguments: str) -> str:
     return subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
 
 
+def until_blocked(server: Server, stream: str, error: str) -> None:
+    """The status shows an error as the last one half a second before the pipe counts as blocked."""
+
+    def is_blocked() -> bool:
+        status = anabranch(server, "status", stream)
+        return "is blocked at record" in status and error in status
+
+    eventually(is_blocked, what="the blocked record in the status")
+
+
 def test_a_pipe_is_paused_resumed_and_moved(kinesis, make_stream, server, start_pipe, start_function):
     stream = make_stream()
     put(kinesis, stream, "1", "2")
@@ -58,7 +68,7 @@ def test_a_refused_record_is_skipped_by_command(kinesis, make_stream, server, st
     pipe = start_pipe(None, stream)
     function = start_function(HANDLER, pipe.runtime_api)
     pipe.wait_for("ValueError: poison")
-    eventually(lambda: "ValueError: poison" in anabranch(server, "status", stream), what="the problem in the status")
+    until_blocked(server, stream, "ValueError: poison")
     assert f"ERROR: Pipe {stream} is blocked by a record that its target rejects." in anabranch(server, "status")
     anabranch(server, "pipe", "skip", stream)
     eventually(lambda: function.seen()[-1:] == ["k 2"], what="the record behind")

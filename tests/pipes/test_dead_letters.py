@@ -10,7 +10,7 @@ import time
 from pipes.programs import Store
 from pipes.stand_ins import dead_letters_to, manifests, put, reasons
 from pipes.test_aggregation import put as put_packed
-from pipes.test_control import anabranch
+from pipes.test_control import anabranch, until_blocked
 from pipes.test_functions import HANDLER
 
 import pytest
@@ -39,7 +39,7 @@ def test_one_member_of_an_aggregate_blocks_is_skipped_and_is_replayed(kinesis, s
     pipe.stop()
     assert ids(postgres, "members") == [0, 1, 2, 3, 4]
     start_pipe(manifest).wait_for("is blocked at record")
-    eventually(lambda: "not_five" in anabranch(server, "status", stream), what="the record in the status")
+    until_blocked(server, stream, "not_five")
     anabranch(server, "pipe", "skip", stream)
     eventually(lambda: ids(postgres, "members") == [0, 1, 2, 3, 4, 6, 7, 8, 9], what="the other members")
     [reason] = reasons(kinesis, failures)

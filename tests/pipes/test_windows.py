@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from pipes.test_control import anabranch
+from pipes.test_control import anabranch, until_blocked
 
 import pytest
 
@@ -104,7 +104,7 @@ def test_the_failing_end_of_a_window_is_skipped_by_command(kinesis, server, make
     handler = HANDLER.replace("        line = ", "        assert state['sum'] != 13\n        line = ")
     function = start_function(handler, pipe.runtime_api)
     put(kinesis, stream, range(13, 14))
-    eventually(lambda: "end of a window" in anabranch(server, "status", stream), seconds=30, what="the blocked window")
+    until_blocked(server, stream, "end of a window")
     anabranch(server, "pipe", "skip", stream)
     put(kinesis, stream, range(5, 6))
     eventually(lambda: [json.loads(it)["sum"] for it in function.seen()] == [5], seconds=60, what="the next window")

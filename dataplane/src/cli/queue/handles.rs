@@ -1,6 +1,7 @@
 //! `anabranch queue ack` and `restore`: sends receipt handles in batches, and reports those that fail.
 
 use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd as _;
 
 use anabranch_client::command::{
     Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_message,
@@ -40,7 +41,9 @@ pub(super) async fn run(
 }
 
 async fn settle_input(queue: &Queue, tally: &mut Tally) -> io::Result<()> {
-    let mut input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
+    // `tokio::io::stdin` needs a feature that only the crates of the tests enable.
+    let stdin = std::fs::File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let mut input = BufReader::with_capacity(64 << 10, tokio::fs::File::from_std(stdin));
     let (mut batch, mut line) = (Vec::new(), Vec::new());
     loop {
         line.clear();

@@ -65,6 +65,8 @@ pub(super) struct Cursor {
     pub stream: &'static str,
     pub stream_serial: u64,
     pub shard: String,
+    /// A reshard that is repeated after a restore gives the same shard IDs other numbers.
+    pub shard_starting: String,
     pub next: Next,
 }
 
@@ -109,6 +111,8 @@ pub(super) enum Fate {
     Valid,
     /// Its stream or shard is gone.
     Deleted,
+    /// A restore has lost its shard.
+    ShardLost,
     /// A restore has lost the record before it.
     Lost,
     /// Lost, but the records that replaced it may have expired as well.
@@ -131,12 +135,15 @@ impl Model {
     }
 
     pub(super) fn cursor(&self, stream: &'static str, shard: &str, index: usize) -> Cursor {
-        let records = &self.streams[stream].shards[shard].records;
+        let Shard {
+            records, starting, ..
+        } = &self.streams[stream].shards[shard];
         let after = index.checked_sub(1).map(|last| records[last].serial);
         Cursor {
             stream,
             stream_serial: self.streams[stream].serial,
             shard: shard.to_owned(),
+            shard_starting: starting.clone(),
             next: Next::Index { index, after },
         }
     }
@@ -153,8 +160,14 @@ impl Model {
     pub(super) fn fate(&self, cursor: &Cursor) -> Fate {
         let stream = self.streams.get(cursor.stream);
         let stream = stream.filter(|stream| stream.serial == cursor.stream_serial);
-        let Some(shard) = stream.and_then(|stream| stream.shards.get(&cursor.shard)) else {
+        let Some(stream) = stream else {
             return Fate::Deleted;
+        };
+        let shard = match stream.shards.get(&cursor.shard) {
+            Some(shard) if shard.starting == cursor.shard_starting => shard,
+            // The newest shard is open, so it never expires.
+            None if stream.shards.keys().any(|id| *id > cursor.shard) => return Fate::Deleted,
+            _ => return Fate::ShardLost,
         };
         match cursor.next {
             Next::Index {

@@ -18,6 +18,7 @@ use super::{HOUR, Run};
 
 const LIFETIME: Duration = Duration::from_mins(5);
 const NOT_FOUND: ErrorKind = ErrorKind::ResourceNotFoundException;
+const INVALID: ErrorKind = ErrorKind::InvalidArgumentException;
 const EXPIRED: ErrorKind = ErrorKind::ExpiredIteratorException;
 
 pub(super) struct Subscription {
@@ -58,10 +59,9 @@ impl Start {
             (Fate::Valid, None) => true,
             (Fate::Undecided, None)
             | (Fate::Deleted, Some(NOT_FOUND))
-            | (
-                Fate::Deleted | Fate::Lost | Fate::Undecided,
-                Some(ErrorKind::InvalidArgumentException),
-            ) => false,
+            | (Fate::Deleted | Fate::ShardLost | Fate::Lost | Fate::Undecided, Some(INVALID)) => {
+                false
+            }
             (fate, _) => panic!(
                 "{} at {:?} is {fate:?}, the error is {error:?}",
                 self.position, self.cursor
@@ -122,14 +122,11 @@ impl Run<'_> {
         let mut fate = self.model.fate(&cursor);
         if fate == Fate::Valid {
             let shard = self.model.shard(&cursor);
-            // A reshard that is repeated after a restore gives the same shard IDs other numbers.
-            let is_own = match (checkpoint.kind, cursor.next) {
-                (NumberKind::Ending, _) => shard.ending.as_ref() == Some(&checkpoint.number),
-                (_, Next::Index { index: 0, .. }) => shard.starting == checkpoint.number,
-                _ => true,
-            };
-            fate = if is_own { Fate::Valid } else { Fate::Lost };
             if checkpoint.kind == NumberKind::Ending {
+                // After a restore, the shard ends with another number.
+                if shard.ending.as_ref() != Some(&checkpoint.number) {
+                    fate = Fate::Lost;
+                }
                 // The end can be listed before the answer to the last put is there.
                 let count = shard.records.len();
                 cursor = self.model.cursor(name, &cursor.shard, count);
@@ -217,6 +214,7 @@ impl Run<'_> {
             (Fate::Valid, Ok(page)) if !is_expired => page,
             (_, Err(EXPIRED)) if may_be_expired => return,
             (Fate::Deleted, Err(NOT_FOUND))
+            | (Fate::ShardLost, Err(INVALID))
             | (Fate::Deleted | Fate::Lost | Fate::Undecided, Err(EXPIRED))
             | (Fate::Undecided, Ok(_)) => return,
             (fate, answer) => panic!("{cursor:?} is {fate:?}, the answer is {answer:?}"),
@@ -241,6 +239,12 @@ impl Run<'_> {
         was_closed: bool,
     ) -> Option<Cursor> {
         let (shard, records) = (self.model.shard(cursor), list(&batch["Records"]));
+        // Until a stop counts, an open shard hides its records if all have expired. A put brings them back.
+        let may_hide =
+            self.machine.may_doubt_stop() && shard.may_have_expired == shard.records.len();
+        if may_hide && records.is_empty() && !was_closed && batch.get("ChildShards").is_none() {
+            return Some(cursor.clone());
+        }
         let index = shard.check_page(shard.index_of(cursor.next), records, limit);
         let is_at_end = index == shard.records.len();
         assert!(

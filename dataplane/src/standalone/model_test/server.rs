@@ -104,6 +104,12 @@ impl Machine {
         self.clock.0.lock().unwrap().true_time()
     }
 
+    /// Whether the server may still wait before it counts its stop.
+    pub(super) fn may_doubt_stop(&self) -> bool {
+        let started = self.clock.0.lock().unwrap().started;
+        self.counts_stops && started.is_some_and(|it| it.elapsed() < RETENTION_INTERVAL * 12)
+    }
+
     pub(super) fn set_clock_error(&mut self, millis: i64) {
         note(
             &self.calls,

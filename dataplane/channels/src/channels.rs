@@ -51,12 +51,26 @@ impl Channels {
         })
     }
 
-    /// The channels of a stream, or of all. Asks nobody, so it can be a moment behind.
-    pub fn count(&self, stream: Option<&str>) -> usize {
-        let streams = self.store.streams().into_iter();
-        streams
-            .filter(|it| stream.is_none_or(|name| it == name))
-            .count()
+    /// The channels of a stream, or of all. Asks nobody, so it can be a moment behind. `None` if it is not known yet.
+    pub fn count(&self, stream: Option<&str>) -> Option<usize> {
+        let streams = self.store.streams()?.into_iter();
+        Some(
+            streams
+                .filter(|it| stream.is_none_or(|name| it == name))
+                .count(),
+        )
+    }
+
+    /// Whether a stream has a channel now.
+    pub async fn has_any(&self, stream: &str) -> Result<bool, ApiError> {
+        match self.store.list().await {
+            Ok(pipes) => Ok(pipes.iter().any(|it| it.spec.stream == stream)),
+            // Streams must not depend on the permission to list pipes, or on their CRD.
+            Err(PipeCatalogError::Rejected(_)) => {
+                Ok(self.count(Some(stream)).is_some_and(|it| it > 0))
+            }
+            Err(error) => Err(failed(error)),
+        }
     }
 
     /// All channels, by their names.
@@ -219,5 +233,72 @@ fn failed(error: PipeCatalogError) -> ApiError {
             invalid_argument(format!("The pipe of the channel is refused: {reason}"))
         }
         _ => unavailable(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::pin::Pin;
+
+    use anabranch_crds::Pipe;
+
+    use super::*;
+
+    type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, PipeCatalogError>> + Send + 'a>>;
+
+    /// Each request fails, and the watch has seen these streams.
+    struct Failing(fn(String) -> PipeCatalogError, Option<Vec<String>>);
+
+    impl Failing {
+        fn fail<T>(&self) -> Answer<'_, T> {
+            Box::pin(async { Err(self.0("why".to_owned())) })
+        }
+    }
+
+    impl ChannelStore for Failing {
+        fn list(&self) -> Answer<'_, Vec<Pipe>> {
+            self.fail()
+        }
+
+        fn streams(&self) -> Option<Vec<String>> {
+            self.1.clone()
+        }
+
+        fn secret(&self, _: String) -> Answer<'_, Option<BTreeMap<String, String>>> {
+            self.fail()
+        }
+
+        fn create(&self, _: Pipe) -> Answer<'_, bool> {
+            self.fail()
+        }
+
+        fn replace(&self, _: Pipe, _: Pipe) -> Answer<'_, bool> {
+            self.fail()
+        }
+
+        fn delete(&self, _: Pipe) -> Answer<'_, ()> {
+            self.fail()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_store_that_does_not_respond_is_not_taken_for_an_empty_one() {
+        use PipeCatalogError::{Rejected, Unavailable};
+        let unknown = Err(ErrorKind::ServiceUnavailable);
+        for (store, count, has_any) in [
+            (Failing(Unavailable, None), None, unknown),
+            (Failing(Unavailable, Some(vec![])), Some(0), unknown),
+            (Failing(Rejected, None), None, Ok(false)),
+            (
+                Failing(Rejected, Some(vec!["s".to_owned()])),
+                Some(1),
+                Ok(true),
+            ),
+        ] {
+            let channels = Channels::new(Arc::new(store), None);
+            assert_eq!(channels.count(Some("s")), count);
+            assert_eq!(channels.has_any("s").await.map_err(|it| it.kind), has_any);
+        }
     }
 }

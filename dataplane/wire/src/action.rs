@@ -115,11 +115,6 @@ impl Action {
         Action::from_name(parts.next()?)
     }
 
-    /// Whether the operation belongs to queues or channels.
-    pub fn is_queue_or_channel(self) -> bool {
-        self.name().contains("Queue") || self.is_channel()
-    }
-
     /// Whether the operation belongs to channels.
     pub const fn is_channel(self) -> bool {
         matches!(
@@ -182,9 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn seventeen_operations_belong_to_queues_and_channels() {
+    fn the_operations_of_channels_and_of_queue_records_are_complete() {
         let count = |is: fn(Action) -> bool| Action::ALL.iter().filter(|it| is(**it)).count();
-        assert_eq!(count(Action::is_queue_or_channel), 17);
         assert_eq!(count(Action::is_channel), 5);
         assert_eq!(count(Action::is_for_queue_records), 7);
     }

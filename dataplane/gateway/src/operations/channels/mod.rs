@@ -1,7 +1,7 @@
 //! The five operations of channels, and those of tags with a channel's ARN.
 //!
 //! The ARN of a channel does not name its stream, and the snapshot has no channels. So these operations check their
-//! permissions themselves, and then their rate limits. Invariant: nothing is changed or returned before both checks.
+//! permissions and their rate limits themselves. Invariant: nothing is changed or returned before both checks.
 
 mod list;
 mod status;
@@ -46,11 +46,11 @@ pub(crate) async fn execute(
     };
     if let Some(arn) = (request.text("ChannelARN")).or_else(|| request.text("ResourceARN")) {
         let snapshot = services.snapshot();
-        // First without the channel, so that a caller without the action causes no request to Kubernetes.
+        // First without the channel, so that a denied or throttled call causes no request to Kubernetes.
         authorize::check_channel(&snapshot, caller, action, arn, None)?;
+        call_rates::admit(services, &request)?;
         let found = channels.find(&snapshot.account, arn).await?;
         authorize::check_channel(&snapshot, caller, action, arn, found.as_ref())?;
-        call_rates::admit(services, &request)?;
         let channel = found.ok_or_else(|| not_found(arn))?;
         let running = on_channel(services, caller, codec, (channels, channel), request);
         return Box::pin(running).await;
@@ -145,10 +145,10 @@ fn stream_of<'a>(snapshot: &'a Snapshot, channel: &Channel) -> Option<&'a Stream
     snapshot.streams.get(channel.stream()).map(AsRef::as_ref)
 }
 
-/// The number of channels of a stream, or of the account.
-pub(super) fn count(services: &Services, stream: Option<&Stream>) -> usize {
+/// The number of channels of a stream, or of the account. `None` if this gateway does not know it.
+pub(super) fn count(services: &Services, stream: Option<&Stream>) -> Option<usize> {
     let name = stream.map(|it| it.name.as_str());
-    services.channels.as_ref().map_or(0, |it| it.count(name))
+    services.channels.as_ref()?.count(name)
 }
 
 /// Refuses a change that a stream with channels does not allow.
@@ -156,12 +156,7 @@ pub(super) async fn check_none(services: &Services, stream: &Stream) -> Result<(
     let Some(channels) = &services.channels else {
         return Ok(());
     };
-    let has_channels = match channels.list().await {
-        Ok(all) => all.iter().any(|it| it.stream() == stream.name.as_str()),
-        // Streams must not depend on the permission to list pipes.
-        Err(_) => count(services, Some(stream)) > 0,
-    };
-    if !has_channels {
+    if !channels.has_any(stream.name.as_str()).await? {
         return Ok(());
     }
     Err(errors::in_use(format!(

@@ -23,6 +23,7 @@ import pytest
 import yaml
 
 from harness import kinesis as k
+from harness.bucket_proxy import BucketProxy, Fault
 from harness.server import Server
 
 AT = "2026-01-31T12:00:00Z"
@@ -72,11 +73,18 @@ def catalog() -> Iterator[IcebergCatalog]:
 
 
 @pytest.fixture(scope="module")
-def server(catalog, tmp_path_factory) -> Iterator[Server]:
+def proxy(catalog) -> Iterator[BucketProxy]:
+    with BucketProxy(catalog.url) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def server(catalog, proxy, tmp_path_factory) -> Iterator[Server]:
     of_page = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)[1])
     schemas = {"all": ALL_TYPES, "awkward": AWKWARD, "invalid": {"properties": {"at": TIME}, "required": 1}}
     secrets = {
         "channel-role-delivery": role(catalog.store, catalog=catalog.url),
+        "channel-role-delivery-proxied": role(catalog.store, catalog=proxy.endpoint),
         of_page["metadata"]["name"]: of_page["stringData"] | {name: json.dumps(it) for name, it in schemas.items()},
     }
     with server_with(tmp_path_factory.mktemp("channels"), secrets, "--channel-freshness-min=1") as running:
@@ -218,6 +226,17 @@ def test_an_idle_channel_notices_that_its_table_is_dropped(kinesis, catalog):
     channel.create()
     catalog.client.drop_table(channel.table_name)
     channel.until("FAILED", "has been deleted")
+
+
+@pytest.mark.nightly
+def test_an_idle_channel_says_that_its_catalog_fails(kinesis, catalog, proxy):
+    channel = Channel(kinesis, catalog.store, schema="click")
+    channel.request["ServiceExecutionRoleARN"] += "-proxied"
+    channel.create()
+    proxy.fault = lambda _: Fault.FAIL
+    channel.until("ACTIVE", "waiting for the target")
+    proxy.fault = lambda _: None
+    channel.until("ACTIVE")
 
 
 def test_a_pipe_creates_its_table_but_a_dry_run_does_not(server, kinesis, make_stream, start_pipe, catalog, tmp_path):

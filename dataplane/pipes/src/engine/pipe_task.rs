@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use anabranch_client::Position;
+use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_wire::pipe_state::{PipeEntries, PipeLease};
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use serde_json::Value;
@@ -24,6 +25,7 @@ use super::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
 use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
 use crate::report::{Cause, PipeReport};
+use crate::retry::Backoff;
 use crate::state::PipeState;
 use crate::stored::{PositionBuilder, ReplayOrder};
 use crate::targets::DeliveryError;
@@ -180,7 +182,7 @@ impl PipeTask {
         if run.checkpoint_target().is_some() {
             tasks.spawn(watch_target(Arc::clone(&run)));
         }
-        if is_owner && pipe.channel_revision.is_some() {
+        if is_owner && pipe.channel_revision.is_some() && matches!(pipe.target, Spec::Iceberg(_)) {
             tasks.spawn(watch_table(Arc::clone(&run)));
         }
         if is_owner {
@@ -263,14 +265,17 @@ async fn watch_target(run: Arc<Run>) -> Result<(), Stop> {
     }
 }
 
-/// Stops a channel whose table is gone, which its next batch would notice only minutes later.
+/// Reports that the table of a channel is gone or cannot be read, which its next batch would notice only minutes later.
 async fn watch_table(run: Arc<Run>) -> Result<(), Stop> {
+    let place = run.report.new_place();
     loop {
         run.tasks.unless_stopped(sleep(TABLE_INTERVAL)).await?;
-        let asking = within(run.capabilities.timeout, run.outputs.target.refresh());
-        if let Err(DeliveryError::Gone(problem)) = run.tasks.unless_stopped(asking).await? {
-            return Err(Stop::Problem(problem));
+        let mut backoff = Backoff::default();
+        let ask = || within(run.capabilities.timeout, run.outputs.target.refresh());
+        while let Err(error) = run.tasks.unless_stopped(ask()).await? {
+            run.outage(place, &error, &mut backoff).await?;
         }
+        run.report.clear(place);
     }
 }
 

@@ -72,6 +72,8 @@ struct Facts {
     rate_records: u64,
     per_minute: Option<u64>,
     last_error: Option<(SystemTime, String)>,
+    /// Whether `last_error` says that records are lost.
+    shows_loss: bool,
     /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
 }
@@ -162,6 +164,10 @@ const TROUBLE_MIN: Duration = Duration::from_millis(500);
 /// The entries of `expired_until`: twice the open shards of the largest stream.
 const EXPIRED_SHARDS_MAX: usize = 20_000;
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
+/// Dead letters replace the last error only after this time, because each change of it is a write.
+const ERROR_SHOWN_MIN: Duration = Duration::from_mins(1);
+/// The same for a loss, which has no other record than the log.
+const LOSS_SHOWN_MIN: Duration = Duration::from_hours(24);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PipeReport {
@@ -303,17 +309,21 @@ impl PipeReport {
         self.lock().sent += records;
     }
 
-    /// Each change of the last error is a write, so dead letters replace it only now and then.
     pub(crate) fn given_up(&self, records: u64, reason: &str) {
         let mut facts = self.lock();
         facts.given_up += records;
-        let is_old = |since: &SystemTime| since.elapsed().is_ok_and(|it| it > RATE_INTERVAL);
+        let shown_min = if facts.shows_loss {
+            LOSS_SHOWN_MIN
+        } else {
+            ERROR_SHOWN_MIN
+        };
+        let is_old = |since: &SystemTime| since.elapsed().is_ok_and(|it| it > shown_min);
         if facts.last_error.as_ref().is_none_or(|(at, _)| is_old(at)) {
             let error = format!(
                 "records were dead-lettered or discarded: {}",
                 shorten(reason.as_bytes())
             );
-            facts.last_error = Some((SystemTime::now(), error));
+            (facts.last_error, facts.shows_loss) = (Some((SystemTime::now(), error)), false);
         }
     }
 
@@ -348,7 +358,11 @@ impl PipeReport {
 
     /// Shows a loss as the last error, and logs it unless it is that already.
     pub(crate) fn lost(&self, pipe: &str, what: &str) {
-        if self.lock().note(what) {
+        let mut facts = self.lock();
+        let is_new = facts.note(what);
+        facts.shows_loss = true;
+        drop(facts);
+        if is_new {
             error!(pipe, problem = what, "records lost");
         }
     }
@@ -520,6 +534,7 @@ impl Facts {
         let is_new = (self.last_error.as_ref()).is_none_or(|(_, last)| last != error);
         if is_new {
             self.last_error = Some((SystemTime::now(), error.to_owned()));
+            self.shows_loss = false;
         }
         is_new
     }
@@ -670,6 +685,20 @@ mod tests {
             health.unmapped_fields.as_deref(),
             Some("1 value had no column: a")
         );
+    }
+
+    #[test]
+    fn dead_letters_replace_an_old_error_but_not_a_loss() {
+        let report = PipeReport::default();
+        let after_dead_letters = || {
+            report.lock().last_error.as_mut().expect("an error").0 -= ERROR_SHOWN_MIN * 2;
+            report.given_up(1, "misfit");
+            report.health().last_error.expect("an error")
+        };
+        report.lost("pipe", "records expired");
+        assert!(after_dead_letters().ends_with("records expired"));
+        report.warning("pipe", "slow");
+        assert!(after_dead_letters().ends_with("misfit"));
     }
 
     #[test]

@@ -93,7 +93,9 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     shutdown.cancel();
     admin.drain(Duration::from_secs(1)).await;
     if is_lease_lost {
-        anyhow::bail!("lost the lease: another operator is the leader");
+        anyhow::bail!(
+            "lost the lease: it was not renewed in time, or another operator has taken it"
+        );
     }
     elector.release().await;
     info!("stopped");

@@ -183,7 +183,7 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
     } else if pipe.has_lost_worker {
         (
             format!("Pipe {name}: {}.", pipe.state),
-            "Start a worker, or delete the pipe with `anabranch pipe delete`.",
+            "Start a worker, or check that the workers reach the server. `anabranch pipe delete` removes a pipe that is not needed.",
         )
     } else {
         (

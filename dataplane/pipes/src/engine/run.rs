@@ -53,7 +53,10 @@ pub(super) enum Stop {
 
 impl From<CallError> for Stop {
     fn from(error: CallError) -> Self {
-        let hint = error.hint().map(|hint| format!(" ({hint})"));
+        // The other hints name flags and commands for a terminal.
+        let is_refused = matches!(error, CallError::Refused { .. });
+        let hint = error.hint().filter(|_| is_refused);
+        let hint = hint.map(|hint| format!(" ({hint})"));
         Self::Problem(format!("{error}{}", hint.unwrap_or_default()))
     }
 }

@@ -1,9 +1,9 @@
 //! The commands on the records of an open queue.
 
+use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
     Action, Entry, Handle, Offer, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
 };
-use anabranch_queues::{IN_FLIGHT_MAX, STATE_BYTES_MAX};
 use anabranch_shard_api::StateError;
 
 use crate::edit::Edit;
@@ -18,11 +18,11 @@ const TRIM_PAGES_MAX: usize = 256;
 
 type Executed = Result<Response, StateError>;
 
-pub(crate) fn take(edit: &mut Edit<'_>, take: &Take) -> Executed {
+pub(crate) fn take(edit: &mut Edit<'_>, take: &Take, is_full: bool) -> Executed {
     let index = &edit.state.index;
     let room = IN_FLIGHT_MAX.saturating_sub(index.counts(take.is_dead).in_flight);
     let limit = room.min(take.limit.into()).min(TAKE_RECORDS_MAX);
-    let takes_new = !take.is_dead && index.bytes() < STATE_BYTES_MAX;
+    let takes_new = !take.is_dead && !is_full;
     let offers = take.offers.iter();
     let offered = offers.fold(0_u64, |sum, it| sum.saturating_add(accept(edit, it)));
     let new = if takes_new { offered } else { 0 };

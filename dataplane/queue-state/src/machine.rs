@@ -6,6 +6,7 @@ use anabranch_domain::Timestamp;
 use anabranch_queues::protocol::{
     Command, Identity, OPERATION, Open, Request, Response, Retain, Standing,
 };
+use anabranch_queues::{STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use anabranch_state::{Change, Executed, Restore, StateMachine, Values};
 use prost::Message as _;
@@ -149,6 +150,7 @@ impl Machine {
         clock: u64,
     ) -> Result<Changed, StateError> {
         let id = u128::from(identity.id);
+        let is_full = self.is_full(id);
         let queue = match (command, self.queues.get_mut(&id)) {
             (Command::Retain(retain), _) => return Ok(self.retain(retain, clock)),
             (_, Some(queue)) if queue.header.identity == identity => queue,
@@ -162,15 +164,24 @@ impl Machine {
             self.queues.remove(&id);
             return Ok((Response::default(), deletions(id, values)));
         }
-        queue.execute(values, clock, |edit| match command {
-            Command::Take(take) => commands::take(edit, take),
+        let (mut response, changes) = queue.execute(values, clock, |edit| match command {
+            Command::Take(take) => commands::take(edit, take, is_full),
             Command::Settle(settle) => commands::settle(edit, settle),
             Command::Abandon(token) => commands::abandon(edit, *token),
             Command::Trim(trim) => commands::trim(edit, trim),
             Command::Rewind(rewind) => commands::rewind(edit, rewind),
             Command::Describe(true) => commands::list_cursors(edit),
             _ => Ok(Response::default()),
-        })
+        })?;
+        response.is_full = self.is_full(id);
+        Ok((response, changes))
+    }
+
+    /// One limit for all queues bounds the memory of the leader. A small queue does not suffer for a large one.
+    fn is_full(&self, id: u128) -> bool {
+        let bytes = |queue: &QueueState| queue.index.bytes();
+        self.queues.get(&id).map_or(0, bytes) >= STATE_BYTES_RESERVED
+            && self.queues.values().map(bytes).sum::<u64>() >= STATE_BYTES_MAX
     }
 
     /// Opens an incarnation that is not open. The state of an earlier one is continued after a restore, and otherwise deleted.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use anabranch_domain::Timestamp;
-use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
     Action, Command, Cursor, Entry, Handle, Identity, OPERATION, Offer, Open, Outcome, Request,
     Response, Retain, Rewind, Settle, ShardCursor, Standing, Take, Taken, Trim,
 };
+use anabranch_queues::{IN_FLIGHT_MAX, STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::StateRequest;
 use anabranch_state::{Change, Restore, StateMachine, Values};
 use prost::Message;
@@ -326,6 +326,43 @@ fn records_in_flight_are_limited_and_small() {
     let taken = replica.take(1_000_000, 10, HOUR);
     let returned = taken.iter().filter(|it| it.receive_count == 2).count();
     assert_eq!((taken.len(), returned), (10, 5));
+}
+
+/// Makes dead letters until the queue is full. Each has a page for itself, which needs the fewest commands.
+fn fill(replica: &mut Replica) -> Response {
+    let mut shards = 0..;
+    loop {
+        let mut take = replica.take_of(&[1; 30], 1000, 0);
+        take.max_receive_count = Some(1);
+        for (offer, shard) in take.offers.iter_mut().zip(&mut shards) {
+            offer.shard = shard;
+        }
+        let response = replica.send(Command::Take(take));
+        assert!(response.state_bytes < STATE_BYTES_MAX + 30_000);
+        if response.taken.is_empty() {
+            return response;
+        }
+    }
+}
+
+#[test]
+fn queues_share_the_limit_of_the_state_and_each_has_a_reserve() {
+    let mut replica = Replica::opened();
+    let (large, state) = (replica.identity, fill(&mut replica));
+    assert!(state.is_full && state.state_bytes >= STATE_BYTES_MAX);
+    replica.identity.id = 2.into();
+    replica.open(1);
+    assert!(!replica.describe().is_full);
+    let state = fill(&mut replica);
+    assert!(state.is_full);
+    assert!((STATE_BYTES_RESERVED..STATE_BYTES_RESERVED + 30_000).contains(&state.state_bytes));
+    let mut dead = replica.take_of(&[], 1, HOUR);
+    dead.is_dead = true;
+    assert_eq!(replica.send(Command::Take(dead)).taken.len(), 1);
+    let small = std::mem::replace(&mut replica.identity, large);
+    replica.send(Command::Remove(()));
+    replica.identity = small;
+    assert_eq!(ordinals(&replica.take(2, 1, HOUR)), [1]);
 }
 
 #[test]

@@ -10,8 +10,10 @@ use crate::receipt::Receipt;
 
 /// AWS's limit. Dead letters have the same limit for themselves.
 pub const IN_FLIGHT_MAX: u64 = 120_000;
-/// A queue with more state delivers only records that it has delivered before.
+/// For all queues of an internal shard together. They then deliver only records that they have delivered before.
 pub const STATE_BYTES_MAX: u64 = 128 << 20;
+/// A queue with less state is exempt from that limit. It is enough for [`IN_FLIGHT_MAX`] records that are received ten at a time.
+pub const STATE_BYTES_RESERVED: u64 = 2 << 20;
 
 /// Whether an operation is on ordinary records or on dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,7 +122,7 @@ pub enum Limit {
     )]
     InFlight,
     #[error(
-        "the state has reached 128 MiB, so no new record is delivered: acknowledge the dead letters and the records that have returned"
+        "the state has reached 128 MiB, alone or with that of other queues, so no new record is delivered: acknowledge the dead letters and the records that have returned"
     )]
     StateSize,
 }

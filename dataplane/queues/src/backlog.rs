@@ -10,7 +10,7 @@ use anabranch_shard_api::{ReadFrom, Unread};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 
-use crate::api::{Backlog, IN_FLIGHT_MAX, Limit, QueueError, STATE_BYTES_MAX};
+use crate::api::{Backlog, IN_FLIGHT_MAX, Limit, QueueError};
 use crate::offers::Observed;
 use crate::protocol::{Command, Response, ShardCursor, Take, Trim};
 use crate::queues::{CONCURRENT_SHARDS, Queues, ask, lock};
@@ -58,7 +58,7 @@ impl Queues {
             }
         }
         let state = match self.command(stream, queue, Command::Describe(true)).await {
-            Err(QueueError::NotOpen(_)) => return Ok(None),
+            Err(QueueError::NotOpen(_)) => return self.check_start_has_come(queue).map(|()| None),
             state => state?,
         };
         let shards = unfinished(stream, &state).into_iter();
@@ -66,7 +66,7 @@ impl Queues {
         let counts = stream::iter(counts).buffer_unordered(CONCURRENT_SHARDS);
         let counts: Vec<Unread> = counts.try_collect().await?;
         let oldest = counts.iter().filter_map(|it| it.oldest_arrival).min();
-        let limit = if state.state_bytes >= STATE_BYTES_MAX {
+        let limit = if state.is_full {
             Some(Limit::StateSize)
         } else {
             (state.normal.in_flight >= IN_FLIGHT_MAX).then_some(Limit::InFlight)

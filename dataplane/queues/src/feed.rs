@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::api::{IN_FLIGHT_MAX, Path, QueueError, STATE_BYTES_MAX};
+use crate::api::{IN_FLIGHT_MAX, Path, QueueError};
 use crate::protocol::{Cursor, Offer, Response};
 use crate::queues::lock;
 
@@ -239,8 +239,7 @@ impl View {
                 returned.ask_by(now + Duration::from_millis(millis).max(pause));
             }
         }
-        let is_full =
-            response.normal.in_flight >= IN_FLIGHT_MAX || response.state_bytes >= STATE_BYTES_MAX;
+        let is_full = response.normal.in_flight >= IN_FLIGHT_MAX || response.is_full;
         self.paused_until = is_full.then(|| now + LIMIT_PAUSE);
     }
 

@@ -23,7 +23,8 @@ mod records;
 mod watching;
 
 pub use api::{
-    Backlog, Delivery, IN_FLIGHT_MAX, Limit, Path, QueueError, Receive, STATE_BYTES_MAX, Settlement,
+    Backlog, Delivery, IN_FLIGHT_MAX, Limit, Path, QueueError, Receive, STATE_BYTES_MAX,
+    STATE_BYTES_RESERVED, Settlement,
 };
 pub use metrics::QueueMetrics;
 pub use monitor::{Measured, QueueMonitor};

@@ -50,6 +50,16 @@ fn start(stream: &Stream, queue: &Queue, now: Timestamp) -> (ReadFrom, Timestamp
 }
 
 impl Queues {
+    /// A manifest can name a time in the future. A queue that opened before it would deliver earlier records.
+    pub(crate) fn check_start_has_come(&self, queue: &Queue) -> Result<(), QueueError> {
+        match queue.start {
+            QueueStart::AtTimestamp(time) if time > self.clock.now() => Err(QueueError::NotOpen(
+                "its starting position is in the future".to_owned(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Creates the state of the queue unless it exists. Returns where the queue began.
     pub async fn open(&self, stream: &Stream, queue: &Queue) -> Result<Timestamp, QueueError> {
         let deadline = Instant::now() + TIME_LIMIT;
@@ -64,6 +74,7 @@ impl Queues {
         if !(stream.is_serving() && self.catalog.is_current()) {
             return Err(QueueError::NotOpen("waiting for its stream".to_owned()));
         }
+        self.check_start_has_come(queue)?;
         let (from, began) = start(stream, queue, self.clock.now());
         let shards = stream.shards.values();
         let cursors: Vec<_> = shards

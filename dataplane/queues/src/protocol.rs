@@ -294,6 +294,9 @@ pub struct Response {
     /// A `Trim` has done only a part of its work.
     #[prost(bool, tag = 10)]
     pub has_more: bool,
+    /// The state is too large for new records.
+    #[prost(bool, tag = 11)]
+    pub is_full: bool,
 }
 
 /// The records before the cursors that are not acknowledged.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import subprocess
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from harness import kinesis as k
@@ -46,3 +47,23 @@ def test_a_queue_follows_its_manifest_and_keeps_its_records(tmp_path):
         refused = subprocess.run(server.command(), capture_output=True, text=True, timeout=30)
         assert refused.returncode != 0
         assert "spec.startingPosition is immutable, and the queue has the type Latest" in refused.stderr
+
+
+def test_a_queue_that_starts_in_the_future_delivers_no_earlier_record(tmp_path):
+    file, start = tmp_path / "queue.yaml", datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=8)
+    write(file, startingPosition={"type": "AtTimestamp", "timestamp": start.isoformat()})
+    with Server("--manifests", str(file)) as server:
+        kinesis = k.client(server)
+        k.wait_active(kinesis, "Orders")
+
+        def put_until_active() -> bool:
+            status = kinesis.describe_queue(QueueARN=ARN)["QueueDescription"]["QueueStatus"]
+            if datetime.now(UTC) < start:
+                assert status == "CREATING"
+                kinesis.put_record(StreamName="Orders", PartitionKey="a", Data=b"early")
+            return status == "ACTIVE"
+
+        k.eventually(put_until_active, what="the queue is open")
+        kinesis.put_record(StreamName="Orders", PartitionKey="a", Data=b"late")
+        records = kinesis.receive_queue_records(QueueARN=ARN)["QueueRecords"]
+        assert records and all(it["ApproximateArrivalTimestamp"] >= start for it in records)

@@ -52,6 +52,9 @@ pub const RUNTIME_API_PORT: &str = "anabranch.dev/runtime-api-port";
 /// Annotation of a `StreamConsumer` that was restored from a bucket: the time of its registration, in seconds since 1970. It is
 /// part of the ARN.
 pub const REGISTERED_AT: &str = "anabranch.dev/registered-at";
+/// Annotation of a `Queue` that was restored from a bucket: the time of its creation, in milliseconds since 1970. A queue at
+/// `Latest` begins there if its state is lost.
+pub const CREATED_AT: &str = "anabranch.dev/created-at";
 /// Finalizer of a `DataStream`: keeps the object until `deletionPolicy` has been applied to its records.
 pub const FINALIZER: &str = "anabranch.dev/records";
 /// Value of `app.kubernetes.io/managed-by` on objects that the operator creates.

@@ -305,27 +305,32 @@ def test_volumes_that_were_rolled_back_are_reported_until_their_loss_is_accepted
     assert drill("accepted") == [b"common", b"later"]
 
 
-def half_done_queues(installation: Installation) -> dict[str, str]:
-    """A queue of a manifest and one of the API, each with an acknowledged and a waiting record. Returns their ARNs by object."""
+def described(installation: Installation, *objects: str) -> dict[str, dict]:
+    describe = installation.kinesis().describe_queue
+    return {name: describe(QueueARN=ready_arn(installation, name))["QueueDescription"] for name in objects}
+
+
+def half_done_queues(installation: Installation) -> dict[str, dict]:
+    """A queue of a manifest and one of the API, each with an acknowledged and a waiting record. Describes them, by object."""
     kinesis = installation.kinesis()
     kinesis.create_stream(StreamName="jobs", StreamModeDetails={"StreamMode": "ON_DEMAND"})
     k.wait_active(kinesis, "jobs", 90)
     installation.apply("Queue", "applied", {"stream": "jobs", "queueName": "Of.Manifest"})
     kinesis.create_queue(QueueName="created", StreamConfigurationList=[{"StreamARN": k.stream_arn("jobs")}])
-    queues = {name: ready_arn(installation, name) for name in ("applied", "created")}
+    queues = described(installation, "applied", "created")
     kinesis.put_record(StreamName="jobs", PartitionKey="a", Data=b"done")
-    for arn in queues.values():
+    for arn in (it["QueueARN"] for it in queues.values()):
         assert acknowledge(kinesis, arn, installation.until("a record", lambda arn=arn: receive(kinesis, arn)))
     kinesis.put_record(StreamName="jobs", PartitionKey="a", Data=b"waiting")
     return queues
 
 
-def check_queues_continue(installation: Installation, queues: dict[str, str]) -> None:
+def check_queues_continue(installation: Installation, queues: dict[str, dict]) -> None:
     kinesis = installation.kinesis()
     assert [it["metadata"]["name"] for it in installation.get("queues")["items"]] == list(queues)
-    assert {name: ready_arn(installation, name) for name in queues} == queues
+    assert described(installation, *queues) == queues
     kinesis.put_record(StreamName="jobs", PartitionKey="a", Data=b"new")
-    for arn in queues.values():
+    for arn in (it["QueueARN"] for it in queues.values()):
         received = [it["Data"] for _ in range(4) for it in receive(kinesis, arn)]
         assert sorted(received) == [b"new", b"waiting"]
 

@@ -8,6 +8,7 @@
 {{- end }}
 {{- if $restores }}
 {{- $rules = append $rules (dict "apiGroups" (list "anabranch.dev") "resources" (list "datastreams" "streamconsumers" "queues" "pipes") "verbs" (list "create")) }}
+{{- $rules = append $rules (dict "apiGroups" (list "anabranch.dev") "resources" (list "queues") "verbs" (list "patch")) }}
 {{- end }}
 {{- range $role, $rules := dict "bucket-state" (list $state) "backup" $rules }}
 {{- if $rules }}

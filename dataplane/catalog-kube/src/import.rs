@@ -182,16 +182,13 @@ fn last_writes(
             consumer_write(consumer, &owner, exists),
         ));
     }
-    // The objects of manifests exist already. The operator has checked that they have these IDs.
-    let has_object = |queue: &&Queue| {
-        view.objects
-            .queues
-            .owners()
-            .any(|(_, it)| it.id == queue.id)
-    };
-    for queue in stream.queues.values().filter(|it| !has_object(it)) {
-        let verb = Verb::Create(json!({ "spec": rendering::new_queue_spec(queue, &owner) }));
-        all.push(write(object, Kind::Queue, &names.queue(queue), verb));
+    for queue in stream.queues.values() {
+        // The objects of manifests exist already. The operator has checked that they have these IDs.
+        let mut owners = view.objects.queues.owners();
+        let known = owners.find(|(_, it)| it.id == queue.id);
+        let name = known.map_or_else(|| names.queue(queue), |(name, _)| name.clone());
+        let verb = queue_write(queue, &owner, known.is_some());
+        all.push(write(object, Kind::Queue, &name, verb));
     }
     let creating = Stream {
         status: StreamStatus::Creating,
@@ -217,6 +214,16 @@ fn consumer_write(consumer: &Consumer, stream: &str, exists: bool) -> Verb {
     object["spec"] = rendering::consumer_spec(consumer);
     object["spec"]["stream"] = Value::from(stream);
     object["spec"]["consumerName"] = Value::from(consumer.name.as_str());
+    Verb::Create(object)
+}
+
+fn queue_write(queue: &Queue, stream: &str, exists: bool) -> Verb {
+    let created_at = queue.created.as_millis().to_string();
+    let mut object = json!({ "metadata": { "annotations": { labels::CREATED_AT: created_at } } });
+    if exists {
+        return Verb::Patch(object);
+    }
+    object["spec"] = rendering::new_queue_spec(queue, stream);
     Verb::Create(object)
 }
 

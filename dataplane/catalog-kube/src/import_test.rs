@@ -1,9 +1,11 @@
-//! What the closed shards of a restored stream cost.
+//! The objects of a restored stream, and what its closed shards cost.
 
 use anabranch_domain::backup::plan_restore;
-use anabranch_domain::catalog::{CreateStream, Shard, StreamMode};
+use anabranch_domain::catalog::{
+    CreateStream, Queue, QueueAttributes, QueueStart, Shard, StreamMode,
+};
 use anabranch_domain::tiering::Archive;
-use anabranch_domain::{ShardUid, StreamUid, Timestamp};
+use anabranch_domain::{QueueId, QueueScope, QueueUid, ShardUid, StreamUid, Timestamp};
 
 use super::*;
 
@@ -133,4 +135,45 @@ async fn snapshots_share_the_shards_that_have_not_changed() {
         &catalog.snapshot().streams["clicks"],
     );
     assert!(before.tags != after.tags && before.shards.ptr_eq(&after.shards));
+}
+
+#[tokio::test]
+async fn restored_queues_keep_the_time_of_their_creation() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let manifest = json!({
+        "apiVersion": "anabranch.dev/v1alpha1",
+        "kind": "Queue",
+        "metadata": { "name": "applied" },
+        "spec": { "stream": "clicks" },
+    });
+    server.handle(&Method::POST, QUEUES, manifest);
+    let catalog = catalog(&server, Role::Operator);
+    list(&catalog, &server);
+    let mut stream = restored_stream(&catalog.snapshot().account);
+    let created = Timestamp::from_millis(1_600_000_000_250);
+    for name in ["applied", "created"] {
+        let name = name.parse().expect("a name");
+        let queue = Queue {
+            id: QueueId::of_name(&name),
+            name,
+            uid: QueueUid::from_bits(1),
+            scope: QueueScope::from_bits(1),
+            created,
+            start: QueueStart::Latest,
+            attributes: QueueAttributes {
+                visibility_timeout_secs: 30,
+                max_receive_count: None,
+            },
+            tags: BTreeMap::new(),
+            resource_policy: None,
+        };
+        stream.queues.insert(queue.name.clone(), queue);
+    }
+    let defaults = NewStreamDefaults::default();
+    let imported = catalog.import_stream(&stream, &defaults).await;
+    imported.expect("imported");
+    let snapshot = catalog.snapshot();
+    let times: Vec<_> = snapshot.queues().map(|it| it.1.created).collect();
+    assert_eq!(times, [created; 2]);
 }

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_catalog::manifests::queue_of;
-use anabranch_crds::{DataStream, DesiredQueue};
+use anabranch_crds::{DataStream, DesiredQueue, Time, labels};
 use anabranch_domain::catalog::Queue;
-use anabranch_domain::{QueueName, QueueScope, QueueUid};
+use anabranch_domain::{QueueName, QueueScope, QueueUid, Timestamp};
 use kube::ResourceExt as _;
 use md5::{Digest as _, Md5};
 
@@ -105,6 +105,7 @@ impl QueueObjects {
 
 fn has_same_claim(before: &anabranch_crds::Queue, after: &anabranch_crds::Queue) -> bool {
     before.spec == after.spec
+        && queue_created(before) == queue_created(after)
         && before.metadata.uid == after.metadata.uid
         && before.metadata.deletion_timestamp == after.metadata.deletion_timestamp
 }
@@ -137,8 +138,21 @@ fn claims<'a>(objects: impl Iterator<Item = &'a anabranch_crds::Queue>) -> BTree
 fn parse(object: &anabranch_crds::Queue) -> Result<Queue, String> {
     let desired = DesiredQueue::of(object).map_err(|error| error.to_string())?;
     let uid = QueueUid::from_bits(uid_bits(object));
-    let queue = queue_of(&desired, uid, QueueScope::from_bits(0), created(object));
+    let queue = queue_of(
+        &desired,
+        uid,
+        QueueScope::from_bits(0),
+        queue_created(object),
+    );
     queue.ok_or_else(|| "invalid queue name".to_owned())
+}
+
+/// The object of a restored queue is younger than the queue.
+fn queue_created(object: &anabranch_crds::Queue) -> Timestamp {
+    let millis = object.annotations().get(labels::CREATED_AT);
+    let millis = millis.and_then(|it| it.parse().ok());
+    let valid = millis.filter(|it| Time::from_millis(*it).is_ok());
+    valid.map_or_else(|| created(object), Timestamp::from_millis)
 }
 
 /// API servers generate UUIDs, but Kubernetes allows any text.

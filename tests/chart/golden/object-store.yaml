@@ -442,6 +442,12 @@ rules:
     - pipes
     verbs:
     - create
+  - apiGroups:
+    - anabranch.dev
+    resources:
+    - queues
+    verbs:
+    - patch
 ---
 # Source: anabranch/templates/object-store-rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

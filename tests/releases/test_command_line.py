@@ -105,7 +105,14 @@ def test_bench_has_the_exit_code_of_the_generator():
     assert done.returncode == 2 and "unexpected argument '--no-such-flag'" in done.stderr
 
 
-@pytest.mark.parametrize(("flags", "records"), [(["--rounds=2"], 1000), (["--rounds=1", "--no-acknowledge"], 500)])
+@pytest.mark.parametrize(
+    ("flags", "records"),
+    [
+        (["--rounds=2"], 1000),
+        (["--rounds=1", "--no-acknowledge"], 500),
+        (["--rounds=1", "--no-acknowledge", "--dead-letters"], 500),
+    ],
+)
 def test_bench_receives_each_record_of_a_queue_once_and_deletes_it(flags: list[str], records: int) -> None:
     with Server() as server:
         load = ["--workers=3", "--shards=3", "--backlog=500", "--record-size=10", "--warmup=0s", "--duration=1m", *flags]

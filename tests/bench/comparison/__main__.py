@@ -19,7 +19,7 @@ from comparison.report import markdown
 
 #: The row with four shards, which all servers have.
 BASIC = "basic"
-ROWS = (BASIC, *many_shards.ROWS, *queues.ROWS)
+ROWS = (BASIC, *many_shards.ROWS, *queues.ROWS, *queues.LONG_ROWS)
 SYSTEMS = tuple(dict.fromkeys((*peers.ALL, *queues.PEERS)))
 
 
@@ -66,7 +66,7 @@ def measure(arguments: argparse.Namespace, scale: workloads.Scale, scratch: Path
         "servers": {},
     }
     chosen = named(arguments.only) or list(SYSTEMS)
-    rows = [row for row in ROWS if row in arguments.only] or list(ROWS)
+    rows = [row for row in ROWS if row in arguments.only] or [row for row in ROWS if row not in queues.LONG_ROWS]
     results["manyShards"] = many_shards.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "shards")
     if BASIC in rows or "queues" in rows:
         results["disk"] = workloads.attempt("the disk", lambda: disk(scratch))

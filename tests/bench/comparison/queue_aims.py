@@ -8,6 +8,7 @@ from comparison.shard_aims import OURS, beside, troubles
 #: Times the rate of the fastest SQS server.
 FACTOR = 5
 IN_FLIGHT_BYTES_MAX = 100
+STATE_MIB_MAX = 128
 COLUMNS = ["server", "workers", "records/s", "receive p50 ms", "p99", "acknowledge p50 ms", "p99", "CPU, µs a record"]
 
 
@@ -19,6 +20,7 @@ def rows(results: dict) -> list[Row]:
         *one_worker(by_server.get(OURS, {}).get("1"), synced(results, "4 KiB", "p50Ms")),
         *many_shards(found.get("queue-shards", {})),
         *memory(found.get("queue-memory")),
+        *dead_letters(found.get("queue-dead-letters")),
     ]
 
 
@@ -73,6 +75,20 @@ def memory(reports: dict | None) -> list[Row]:
     if errors or growth(held) - max(growth(control), 0) > IN_FLIGHT_BYTES_MAX:
         return [Row(work, aim, text, False)]
     return [Row(work, aim, text, True if growth(held) <= IN_FLIGHT_BYTES_MAX else None)]
+
+
+def dead_letters(report: dict | None) -> list[Row]:
+    if not report:
+        return []
+    work, aim = "10 million dead letters", f"state < {STATE_MIB_MAX} MiB"
+    if rows := failed(work, aim, report):
+        return rows
+    backlog, restart = report["backlog"], report["restart"]
+    state_mib = backlog["StateBytes"] / (1 << 20)
+    text = f"{state_mib:.0f} MiB for {backlog['DeadLetters']:,}; the server grows by {growth(report):.0f} bytes for each. "
+    text += f"A restart reads them in {restart['seconds']:.1f} s, and grows from {restart['emptyMib']:.0f} "
+    text += f"to {restart['residentMib']:.0f} MiB, peak {restart['peakMib']:.0f}{troubles(report)}"
+    return [Row(work, aim, text, state_mib < STATE_MIB_MAX and not troubles(report))]
 
 
 def growth(report: dict) -> float:

@@ -2,24 +2,32 @@
 
 from __future__ import annotations
 
+import json
+import os
+import subprocess
 import sys
+import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 from comparison import sqs_peers, workloads
-from comparison.generator import bench
+from comparison.generator import bench, client_environment
 from comparison.peers import ANABRANCH, Peer
 from comparison.processes import Process
 from comparison.sqs_peers import ElasticMq, SqsPeer
 
 PEERS = (ANABRANCH, *sqs_peers.ALL)
 ROWS = ("queues", "queue-shards", "queue-memory")
+#: They take a quarter of an hour, and run only if they are named.
+LONG_ROWS = ("queue-dead-letters",)
 #: The busiest first, so that the compilers of Java and Node.js have done their work before the run with one worker.
 WORKERS = (32, 256, 1)
 SHARDS = (4, 400)
 #: Below the limit of 120,000 records in flight for a queue.
 IN_FLIGHT = 100_000
+DEAD_LETTERS = 10_000_000
+DEAD_LETTERS_SECONDS_MAX = 3600
 #: Of a new JVM, before its first measurement.
 JVM_WARMUP_SECONDS = 10
 SECONDS_MAX = 240
@@ -38,7 +46,31 @@ def measure(peers: list[Peer], rows: list[str], counts: list[int] | None, second
     if "queue-memory" in rows:
         flags = ("--duration", "2m", "--warmup", "1s", "--rounds", "1", "--backlog", str(IN_FLIGHT))
         found["queue-memory"] = {"inFlight": ours(scratch, *flags, "--no-acknowledge"), "acknowledged": ours(scratch, *flags)}
+    if "queue-dead-letters" in rows:
+        run = partial(on_new_server, ANABRANCH, scratch, dead_letters)
+        found["queue-dead-letters"] = workloads.attempt(f"{ANABRANCH.name}: dead letters", run)
     return found
+
+
+def dead_letters(server: Process) -> dict:
+    """Small records, because their size does not matter to the state. A restart then shows how long a new leader reads."""
+    flags = ("--dead-letters", "--no-acknowledge", "--keep", "--stream", "dead", "--record-size", "16", "--workers", "256")
+    flags += ("--warmup", "0s", "--duration", f"{DEAD_LETTERS_SECONDS_MAX}s", "--rounds", "1", "--backlog", str(DEAD_LETTERS))
+    report = bench("queue", *flags, server=server, seconds_max=2 * DEAD_LETTERS_SECONDS_MAX)
+    server.stop()
+    with server:
+        begun, empty = time.monotonic(), server.resident_mib()
+        while not (backlog := backlog_of(server, "dead")):
+            if time.monotonic() - begun > SECONDS_MAX:
+                raise RuntimeError(f"the backlog is unknown {SECONDS_MAX} s after a restart")
+        restart = {"seconds": time.monotonic() - begun, "emptyMib": empty, "peakMib": server.peak_mib()}
+        return report | {"backlog": backlog, "restart": restart | {"residentMib": server.resident_mib()}}
+
+
+def backlog_of(server: Process, stream: str) -> dict | None:
+    command = [os.environ["ANABRANCH_BIN"], "status", stream, "--output", "json", "--endpoint-url", server.endpoint]
+    done = subprocess.run(command, env=client_environment(), capture_output=True, text=True, timeout=SECONDS_MAX, check=True)
+    return json.loads(done.stdout)["Queues"][0].get("Backlog")
 
 
 def by_workers(peer: Peer, seconds: int, scratch: Path) -> dict:

@@ -7,14 +7,16 @@ use anabranch_client::command::Failure;
 use anabranch_client::{Kinesis, wait_until_active};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
-    CreateQueueInput, CreateQueueOutput, DeleteQueueInput, DescribeQueueInput, DescribeQueueOutput,
-    QueueAttributes, QueueStreamConfiguration, StreamModeDetails, UpdateStreamModeInput,
+    CreateQueueInput, CreateQueueOutput, DeadLetterConfiguration, DeleteQueueInput,
+    DescribeQueueInput, DescribeQueueOutput, QueueAttributes, QueueStreamConfiguration,
+    StreamModeDetails, UpdateStreamModeInput,
 };
 use anyhow::anyhow;
 use futures_util::future::try_join_all;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
+use super::QueueArgs;
 use super::protocol::{BATCH_RECORDS, Protocol, Queue, VISIBILITY_SECONDS};
 use crate::RunArgs;
 use crate::fixture::{ACTIVE_TIMEOUT, Filler, create_stream, delete_stream};
@@ -38,15 +40,16 @@ pub(super) struct Fixture<'a> {
 
 impl<'a> Fixture<'a> {
     pub(super) fn create(
-        protocol: Protocol,
-        run: &'a RunArgs,
+        args: &'a QueueArgs,
         target: &'a Target,
         runtime: &'a Runtime,
     ) -> Result<Self, Failure> {
+        let (protocol, run) = (args.protocol, &args.run);
         let name = run.stream_name();
         let (address, filler) = if protocol == Protocol::Kinesis {
             create_stream(run)?;
-            let arn = runtime.block_on(create_on_stream(&run.client.connect()?, &name));
+            let (kinesis, attributes) = (run.client.connect()?, attributes(args.dead_letters));
+            let arn = runtime.block_on(create_on_stream(&kinesis, &name, attributes));
             // The error of the queue says more than a second one of the stream.
             let arn = arn.inspect_err(|_| drop(delete_stream(run)))?;
             (arn, Some(Filler::new(run, target)))
@@ -137,9 +140,24 @@ impl<'a> Fixture<'a> {
     }
 }
 
+/// With `dead_letters`, a record returns at once, and the next receive makes it a dead letter.
+fn attributes(dead_letters: bool) -> QueueAttributes {
+    QueueAttributes {
+        visibility_timeout_seconds: Some(if dead_letters { 0 } else { VISIBILITY_SECONDS }),
+        dead_letter_configuration: dead_letters.then(|| DeadLetterConfiguration {
+            target_type: "BUILT_IN".to_owned(),
+            max_receive_count: Some(1),
+        }),
+    }
+}
+
 /// Returns the ARN of a new, active queue. Only a provisioned stream starts with a chosen number of shards, and only
 /// an on-demand stream accepts a queue.
-async fn create_on_stream(kinesis: &Kinesis, name: &str) -> Result<String, Failure> {
+async fn create_on_stream(
+    kinesis: &Kinesis,
+    name: &str,
+    attributes: QueueAttributes,
+) -> Result<String, Failure> {
     let stream = wait_until_active(kinesis, name, ACTIVE_TIMEOUT).await?;
     if stream
         .stream_mode_details
@@ -163,10 +181,7 @@ async fn create_on_stream(kinesis: &Kinesis, name: &str) -> Result<String, Failu
             stream_arn: stream.stream_arn,
             starting_position: None,
         }],
-        queue_attributes: Some(QueueAttributes {
-            visibility_timeout_seconds: Some(VISIBILITY_SECONDS),
-            dead_letter_configuration: None,
-        }),
+        queue_attributes: Some(attributes),
         tags: None,
     };
     let created: CreateQueueOutput = kinesis.call(Action::CreateQueue, &input).await?;

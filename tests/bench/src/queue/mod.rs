@@ -48,6 +48,10 @@ pub(crate) struct QueueArgs {
     #[arg(long, requires = "rounds")]
     no_acknowledge: bool,
 
+    /// Let each record become a dead letter after its first delivery, to measure their memory. Only for Kinesis
+    #[arg(long, requires = "no_acknowledge", conflicts_with = "protocol")]
+    dead_letters: bool,
+
     /// API of the server; for SQS, --stream names the queue
     #[arg(long, value_name = "NAME", value_enum, default_value_t = Protocol::Kinesis)]
     protocol: Protocol,
@@ -69,7 +73,7 @@ pub(crate) fn run(args: &QueueArgs) -> Result<Outcome, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let fixture = Fixture::create(args.protocol, &args.run, &target, &runtime)?;
+    let fixture = Fixture::create(args, &target, &runtime)?;
     let report = measure(args, &target, &runtime, &fixture);
     let deleted = fixture.delete();
     let outcome = args.run.print(&report?)?;

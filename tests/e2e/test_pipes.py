@@ -155,7 +155,7 @@ def test_a_function_runs_from_its_image_and_a_record_that_crashes_it_is_given_up
 
     # Each step may need new pods, so each has its own time.
     until("the earlier records are processed", lambda: set(records(installation, "scored")) >= set(good[:5]))
-    until("a record is given up", lambda: records(installation, "failed"))
+    until("a record is dead-lettered", lambda: records(installation, "failed"))
     until("the later records are processed", lambda: set(records(installation, "scored")) == set(good))
     # A put that is repeated after a timeout writes a dead letter twice.
     for document in map(json.loads, records(installation, "failed")):

@@ -26,8 +26,8 @@ pub struct ChannelPipes {
     objects: kube::Api<Pipe>,
     guarded: kube::Api<DeserializeGuard<Pipe>>,
     secrets: kube::Api<Secret>,
-    /// The stream of each pipe, by its name. `None` before the first listing.
-    watched: watch::Sender<Option<BTreeMap<String, Option<String>>>>,
+    /// The stream of each pipe, by its name.
+    watched: watch::Sender<BTreeMap<String, Option<String>>>,
 }
 
 impl ChannelPipes {
@@ -36,7 +36,7 @@ impl ChannelPipes {
             objects: kube::Api::namespaced(client.clone(), namespace),
             guarded: kube::Api::namespaced(client.clone(), namespace),
             secrets: kube::Api::namespaced(client.clone(), namespace),
-            watched: watch::Sender::new(None),
+            watched: watch::Sender::new(BTreeMap::new()),
         }
     }
 
@@ -48,18 +48,14 @@ impl ChannelPipes {
             "the pipes of channels",
             kube::ResourceExt::name_any,
             |pipe| pipe.0.as_ref().ok().map(|it| it.spec.stream.clone()),
-            |all| drop(self.watched.send_replace(Some(all.clone()))),
+            |all| drop(self.watched.send_replace(all.clone())),
         )
         .await;
     }
 
     async fn wait_for_watch(&self, name: &str, exists: bool) {
         let mut watched = self.watched.subscribe();
-        let waiting = watched.wait_for(|it| {
-            it.as_ref()
-                .is_some_and(|it| it.contains_key(name) == exists)
-        });
-        let seen = async { drop(waiting.await) };
+        let seen = async { drop(watched.wait_for(|it| it.contains_key(name) == exists).await) };
         // A timeout is no error: the write has happened.
         let _ = timeout(WATCH_WAIT_MAX, seen).await;
     }
@@ -104,9 +100,8 @@ impl ChannelStore for ChannelPipes {
         })
     }
 
-    fn streams(&self) -> Option<Vec<String>> {
-        let watched = self.watched.borrow();
-        Some(watched.as_ref()?.values().flatten().cloned().collect())
+    fn streams(&self) -> Vec<String> {
+        self.watched.borrow().values().flatten().cloned().collect()
     }
 
     fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>> {

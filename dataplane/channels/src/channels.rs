@@ -51,24 +51,23 @@ impl Channels {
         })
     }
 
-    /// The channels of a stream, or of all. Asks nobody, so it can be a moment behind. `None` if it is not known yet.
-    pub fn count(&self, stream: Option<&str>) -> Option<usize> {
-        let streams = self.store.streams()?.into_iter();
-        Some(
-            streams
-                .filter(|it| stream.is_none_or(|name| it == name))
-                .count(),
-        )
+    /// The channels of a stream, or of all. Asks nobody, so it can be a moment behind.
+    pub fn count(&self, stream: Option<&str>) -> usize {
+        let streams = self.store.streams().into_iter();
+        streams
+            .filter(|it| stream.is_none_or(|name| it == name))
+            .count()
     }
 
     /// Whether a stream has a channel now.
     pub async fn has_any(&self, stream: &str) -> Result<bool, ApiError> {
         match self.store.list().await {
-            Ok(pipes) => Ok(pipes.iter().any(|it| it.spec.stream == stream)),
-            // Streams must not depend on the permission to list pipes, or on their CRD.
-            Err(PipeCatalogError::Rejected(_)) => {
-                Ok(self.count(Some(stream)).is_some_and(|it| it > 0))
+            Ok(pipes) => {
+                let mut channels = pipes.into_iter().filter_map(Channel::of);
+                Ok(channels.any(|it| it.stream() == stream))
             }
+            // Streams must not depend on the permission to list pipes, or on their CRD.
+            Err(PipeCatalogError::Rejected(_)) => Ok(self.count(Some(stream)) > 0),
             Err(error) => Err(failed(error)),
         }
     }
@@ -248,7 +247,7 @@ mod tests {
     type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, PipeCatalogError>> + Send + 'a>>;
 
     /// Each request fails, and the watch has seen these streams.
-    struct Failing(fn(String) -> PipeCatalogError, Option<Vec<String>>);
+    struct Failing(fn(String) -> PipeCatalogError, Vec<String>);
 
     impl Failing {
         fn fail<T>(&self) -> Answer<'_, T> {
@@ -261,7 +260,7 @@ mod tests {
             self.fail()
         }
 
-        fn streams(&self) -> Option<Vec<String>> {
+        fn streams(&self) -> Vec<String> {
             self.1.clone()
         }
 
@@ -285,19 +284,15 @@ mod tests {
     #[tokio::test]
     async fn a_store_that_does_not_respond_is_not_taken_for_an_empty_one() {
         use PipeCatalogError::{Rejected, Unavailable};
-        let unknown = Err(ErrorKind::ServiceUnavailable);
-        for (store, count, has_any) in [
-            (Failing(Unavailable, None), None, unknown),
-            (Failing(Unavailable, Some(vec![])), Some(0), unknown),
-            (Failing(Rejected, None), None, Ok(false)),
+        for (store, has_any) in [
             (
-                Failing(Rejected, Some(vec!["s".to_owned()])),
-                Some(1),
-                Ok(true),
+                Failing(Unavailable, vec![]),
+                Err(ErrorKind::ServiceUnavailable),
             ),
+            (Failing(Rejected, vec![]), Ok(false)),
+            (Failing(Rejected, vec!["s".to_owned()]), Ok(true)),
         ] {
             let channels = Channels::new(Arc::new(store), None);
-            assert_eq!(channels.count(Some("s")), count);
             assert_eq!(channels.has_any("s").await.map_err(|it| it.kind), has_any);
         }
     }

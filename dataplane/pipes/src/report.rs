@@ -166,7 +166,7 @@ const EXPIRED_SHARDS_MAX: usize = 20_000;
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
 /// Dead letters replace the last error only after this time, because each change of it is a write.
 const ERROR_SHOWN_MIN: Duration = Duration::from_mins(1);
-/// The same for a loss, which has no other record than the log.
+/// The same for a loss, which matters more than they do.
 const LOSS_SHOWN_MIN: Duration = Duration::from_hours(24);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
 

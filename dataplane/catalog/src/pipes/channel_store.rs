@@ -11,8 +11,8 @@ pub trait ChannelStore: Send + Sync + 'static {
     /// Reflects every change that was complete before the call.
     fn list(&self) -> Answer<'_, Vec<Pipe>>;
 
-    /// The stream of each pipe, from memory. `None` until the pipes have been read.
-    fn streams(&self) -> Option<Vec<String>>;
+    /// The stream of each pipe, from memory.
+    fn streams(&self) -> Vec<String>;
 
     /// The entries of a Secret. `None` if it does not exist.
     fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>>;

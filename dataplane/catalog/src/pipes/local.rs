@@ -203,10 +203,12 @@ impl super::ChannelStore for LocalPipeCatalog {
         Box::pin(async { Ok(self.newest().of_channels().cloned().collect()) })
     }
 
-    fn streams(&self) -> Option<Vec<String>> {
+    fn streams(&self) -> Vec<String> {
         let objects = self.newest();
-        let pipes = objects.of_channels();
-        Some(pipes.map(|it| it.spec.stream.clone()).collect())
+        objects
+            .of_channels()
+            .map(|it| it.spec.stream.clone())
+            .collect()
     }
 
     fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>> {

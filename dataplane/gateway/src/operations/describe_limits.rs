@@ -33,7 +33,7 @@ pub(crate) fn execute(
         open_shard_count: i32::try_from(totals.open_shards).unwrap_or(i32::MAX),
         on_demand_stream_count: render::number(totals.on_demand_streams),
         on_demand_stream_count_limit: limit(streams_max),
-        channel_count: super::channels::count(services, None).map(render::count),
+        channel_count: Some(render::count(super::channels::count(services, None))),
         channel_count_limit: Some(limit(channels_max)),
     })
 }

@@ -25,11 +25,7 @@ pub(crate) fn execute(
     })
 }
 
-fn summarize(
-    account: &Account,
-    stream: &Stream,
-    channels: Option<usize>,
-) -> StreamDescriptionSummary {
+fn summarize(account: &Account, stream: &Stream, channels: usize) -> StreamDescriptionSummary {
     StreamDescriptionSummary {
         stream_name: stream.name.to_string(),
         stream_arn: account.stream_arn(&stream.name).to_string(),
@@ -45,7 +41,7 @@ fn summarize(
         consumer_count: Some(render::count(stream.consumers.len())),
         warm_throughput: stream.warm_throughput_mibps.map(render::warm_throughput),
         max_record_size_in_kib: Some(render::number(stream.max_record_size_kib)),
-        channel_count: channels.map(render::count),
+        channel_count: Some(render::count(channels)),
         record_distribution_strategy: Some(stream.record_distribution.as_str().to_owned()),
         queue_count: Some(render::count(stream.queues.len())),
     }

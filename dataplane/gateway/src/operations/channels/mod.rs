@@ -145,10 +145,10 @@ fn stream_of<'a>(snapshot: &'a Snapshot, channel: &Channel) -> Option<&'a Stream
     snapshot.streams.get(channel.stream()).map(AsRef::as_ref)
 }
 
-/// The number of channels of a stream, or of the account. `None` if this gateway does not know it.
-pub(super) fn count(services: &Services, stream: Option<&Stream>) -> Option<usize> {
+/// The number of channels of a stream, or of the account.
+pub(super) fn count(services: &Services, stream: Option<&Stream>) -> usize {
     let name = stream.map(|it| it.name.as_str());
-    services.channels.as_ref()?.count(name)
+    services.channels.as_ref().map_or(0, |it| it.count(name))
 }
 
 /// Refuses a change that a stream with channels does not allow.

@@ -1,6 +1,7 @@
 //! What a pipe does and what is wrong, for its status, the log and the command line.
 
 mod fill;
+mod last_error;
 mod starts;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 
 use self::fill::Fill;
+use self::last_error::LastError;
 use self::starts::Starts;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
@@ -71,9 +73,7 @@ struct Facts {
     /// Records that the target took in the interval of `per_minute`.
     rate_records: u64,
     per_minute: Option<u64>,
-    last_error: Option<(SystemTime, String)>,
-    /// Whether `last_error` says that records are lost.
-    shows_loss: bool,
+    last_error: LastError,
     /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
 }
@@ -164,10 +164,6 @@ const TROUBLE_MIN: Duration = Duration::from_millis(500);
 /// The entries of `expired_until`: twice the open shards of the largest stream.
 const EXPIRED_SHARDS_MAX: usize = 20_000;
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
-/// Dead letters replace the last error only after this time, because each change of it is a write.
-const ERROR_SHOWN_MIN: Duration = Duration::from_mins(1);
-/// The same for a loss, which matters more than they do.
-const LOSS_SHOWN_MIN: Duration = Duration::from_hours(24);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PipeReport {
@@ -312,19 +308,10 @@ impl PipeReport {
     pub(crate) fn given_up(&self, records: u64, reason: &str) {
         let mut facts = self.lock();
         facts.given_up += records;
-        let shown_min = if facts.shows_loss {
-            LOSS_SHOWN_MIN
-        } else {
-            ERROR_SHOWN_MIN
-        };
-        let is_old = |since: &SystemTime| since.elapsed().is_ok_and(|it| it > shown_min);
-        if facts.last_error.as_ref().is_none_or(|(at, _)| is_old(at)) {
-            let error = format!(
-                "records were dead-lettered or discarded: {}",
-                shorten(reason.as_bytes())
-            );
-            (facts.last_error, facts.shows_loss) = (Some((SystemTime::now(), error)), false);
-        }
+        facts.last_error.note_dead_letters(|| {
+            let reason = shorten(reason.as_bytes());
+            format!("records were dead-lettered or discarded: {reason}")
+        });
     }
 
     /// Notes that records of a shard have expired unread: those with these ordinals, or an unknown number.
@@ -358,18 +345,14 @@ impl PipeReport {
 
     /// Shows a loss as the last error, and logs it unless it is that already.
     pub(crate) fn lost(&self, pipe: &str, what: &str) {
-        let mut facts = self.lock();
-        let is_new = facts.note(what);
-        facts.shows_loss = true;
-        drop(facts);
-        if is_new {
+        if self.lock().last_error.note_loss(what) {
             error!(pipe, problem = what, "records lost");
         }
     }
 
     /// The same for a problem that does not hold up the pipe.
     pub(crate) fn warning(&self, pipe: &str, what: &str) {
-        if self.lock().note(what) {
+        if self.lock().last_error.note(what) {
             warn!(pipe, problem = what, "pipe continues with a problem");
         }
     }
@@ -405,7 +388,7 @@ impl PipeReport {
             cause,
             error: error.to_owned(),
         };
-        facts.note(error);
+        facts.last_error.note(error);
         facts.troubles.insert(place, trouble);
     }
 
@@ -451,10 +434,7 @@ impl PipeReport {
             unmapped: facts.unmapped,
             unmapped_fields: (!sentence.is_empty()).then(|| sentence.clone()),
             rate: per_minute.map(|records| per_second(records, RATE_INTERVAL)),
-            last_error: {
-                let last = facts.last_error.as_ref();
-                last.map(|(since, error)| format!("{}: {error}", rfc3339(*since)))
-            },
+            last_error: facts.last_error.line(),
             blocked,
         };
         for (worker, share) in &facts.others {
@@ -529,16 +509,6 @@ impl Trouble {
 }
 
 impl Facts {
-    /// Sets the last error. Returns whether it is a new one.
-    fn note(&mut self, error: &str) -> bool {
-        let is_new = (self.last_error.as_ref()).is_none_or(|(_, last)| last != error);
-        if is_new {
-            self.last_error = Some((SystemTime::now(), error.to_owned()));
-            self.shows_loss = false;
-        }
-        is_new
-    }
-
     fn measure_rate(&mut self, now: Instant) {
         let (since, before) = *self.rate_measured.get_or_insert((now, self.sent));
         let elapsed = now.saturating_duration_since(since);
@@ -685,20 +655,6 @@ mod tests {
             health.unmapped_fields.as_deref(),
             Some("1 value had no column: a")
         );
-    }
-
-    #[test]
-    fn dead_letters_replace_an_old_error_but_not_a_loss() {
-        let report = PipeReport::default();
-        let after_dead_letters = || {
-            report.lock().last_error.as_mut().expect("an error").0 -= ERROR_SHOWN_MIN * 2;
-            report.given_up(1, "misfit");
-            report.health().last_error.expect("an error")
-        };
-        report.lost("pipe", "records expired");
-        assert!(after_dead_letters().ends_with("records expired"));
-        report.warning("pipe", "slow");
-        assert!(after_dead_letters().ends_with("misfit"));
     }
 
     #[test]

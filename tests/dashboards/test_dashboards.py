@@ -48,9 +48,10 @@ ZERO = {
     "AnabranchBackupUnchecked",
     "AnabranchTieringFailing",
     "AnabranchBucketGrowing",
+    "AnabranchQueueLimitReached",
 }
 #: No process here has a certificate, and no record expires.
-WITHOUT_VALUE = {"AnabranchCertificateExpiring", "AnabranchPipeRecordsExpired"}
+WITHOUT_VALUE = {"AnabranchCertificateExpiring", "AnabranchPipeRecordsExpired", "AnabranchQueueRecordsExpired"}
 
 MANIFEST = """
 apiVersion: anabranch.dev/v1alpha1
@@ -62,6 +63,11 @@ apiVersion: anabranch.dev/v1alpha1
 kind: DataStream
 metadata: {{name: copies}}
 spec: {{shards: 1, pool: shared, replication: {{factor: 1}}}}
+---
+apiVersion: anabranch.dev/v1alpha1
+kind: Queue
+metadata: {{name: work}}
+spec: {{stream: copies}}
 ---
 apiVersion: anabranch.dev/v1alpha1
 kind: Pipe

@@ -11,6 +11,7 @@ import pytest
 from durability.test_disk_full import SIZE_MIB, small_disk  # noqa: F401
 from harness import kinesis as k
 from harness.bucket_proxy import Fault
+from harness.console import Console
 from harness.load import Connection, Journal, Load, verify
 from harness.server import Server
 from tiering.tiered import FIRST, STREAM, Tiered, follow, on_both, on_minio
@@ -22,8 +23,13 @@ def wait_for_problem(tiered: Tiered, text: str) -> None:
     k.eventually(lambda: text in tiered.problems(), what=f"the problem {text!r}")
 
 
+def backup_error(tiered: Tiered) -> str | None:
+    return Console(tiered.server).call("ListStreamStatus")["Backup"]["Error"]
+
+
 @on_both
 def test_a_damaged_or_missing_object_fails_its_readers_until_it_is_back(tiered):
+    tiered.server.extra_args += ["--backup-interval", "500ms"]
     tiered.start()
     for _ in range(2):
         tiered.put(1, size=1_000)
@@ -42,9 +48,12 @@ def test_a_damaged_or_missing_object_fails_its_readers_until_it_is_back(tiered):
         with k.refused("InternalFailure"):
             follow(tiered.kinesis, page["NextShardIterator"])
         assert cause in tiered.problems()
+    # The status of the backup changes only with a round.
+    k.eventually(lambda: backup_error(tiered), what="the damage of the backup")
     tiered.replace(second, intact)
     assert follow(tiered.kinesis, page["NextShardIterator"]) == tiered.written[1:]
-    assert "is missing" not in tiered.problems()
+    assert "Records cannot be read" not in tiered.problems()
+    k.eventually(lambda: not backup_error(tiered) and "is missing" not in tiered.problems(), what="the end of the damage")
 
 
 def test_a_start_without_the_bucket_or_with_another_is_refused_and_a_copy_serves(tiered):

@@ -69,7 +69,7 @@ impl QueueMonitor {
     async fn measure(&self, (stream, queue): (&Arc<Stream>, &Queue)) -> Measured {
         let backlog = self.queues.backlog(stream, queue).await;
         if let Err(failure) = &backlog
-            && !matches!(failure, QueueError::NotFound)
+            && !matches!(failure, QueueError::NotFound | QueueError::NotOpen(_))
         {
             warn!(queue = %queue.name, %failure, "backlog of a queue not measured");
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
-use anabranch_domain::catalog::{Queue, Stream};
+use anabranch_domain::catalog::{Queue, QueueStart, Stream};
 use anabranch_queues::{Backlog, QueueError};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tokio::time::{Instant, timeout_at};
@@ -37,7 +37,10 @@ pub(crate) struct MeasuredQueue {
 
 enum Observed {
     Open(Backlog),
-    Creating,
+    /// Not open, because its starting position is so far in the future.
+    BeginsIn(Duration),
+    /// Not open, although it could have been for so long.
+    Creating(Duration),
     Failed(QueueError),
     TimedOut,
 }
@@ -68,7 +71,9 @@ async fn measure_one(
     let observed = if Instant::now() < deadline {
         match timeout_at(deadline, sources.queues.backlog(stream, queue)).await {
             Ok(Ok(Some(backlog))) => Observed::Open(backlog),
-            Ok(Ok(None) | Err(QueueError::NotOpen(_))) => Observed::Creating,
+            Ok(Ok(None) | Err(QueueError::NotOpen(_))) => {
+                not_open(queue.start, queue.created, sources.now)
+            }
             Ok(Err(QueueError::NotFound)) => return None,
             Ok(Err(error)) => Observed::Failed(error),
             Err(_) => Observed::TimedOut,
@@ -77,11 +82,10 @@ async fn measure_one(
         Observed::TimedOut
     };
     let retention = Duration::from_hours(stream.retention_hours.into());
-    let age = age(queue.created, sources.now);
-    let problems = problems(queue.name.as_str(), &observed, age, retention);
+    let problems = problems(queue.name.as_str(), &observed, retention);
     let (status, backlog) = match &observed {
         Observed::Open(backlog) => (Some("ACTIVE"), Some(shape(backlog))),
-        Observed::Creating => (Some("CREATING"), None),
+        Observed::BeginsIn(_) | Observed::Creating(_) => (Some("CREATING"), None),
         Observed::Failed(_) | Observed::TimedOut => (None, None),
     };
     Some(MeasuredQueue {
@@ -98,8 +102,15 @@ async fn measure_one(
     })
 }
 
-fn age(created: Timestamp, now: Timestamp) -> Duration {
-    Duration::from_millis(now.as_millis().saturating_sub(created.as_millis()))
+fn not_open(start: QueueStart, created: Timestamp, now: Timestamp) -> Observed {
+    let due = match start {
+        QueueStart::AtTimestamp(time) if time > now => {
+            return Observed::BeginsIn(time.saturating_since(now));
+        }
+        QueueStart::AtTimestamp(time) => time.max(created),
+        QueueStart::Latest | QueueStart::TrimHorizon => created,
+    };
+    Observed::Creating(now.saturating_since(due))
 }
 
 fn shape(backlog: &Backlog) -> shapes::Backlog {
@@ -114,8 +125,7 @@ fn shape(backlog: &Backlog) -> shapes::Backlog {
     }
 }
 
-/// `age` is that of the queue.
-fn problems(name: &str, observed: &Observed, age: Duration, retention: Duration) -> Vec<Problem> {
+fn problems(name: &str, observed: &Observed, retention: Duration) -> Vec<Problem> {
     const STATE_ADVICE: &str = "A queue needs the shards of its stream, and a shard of the internal stream with its state. \
         `anabranch status --pods` and the log of the server show the cause.";
     let problem = |level, text: String, advice: &str| Problem {
@@ -127,8 +137,15 @@ fn problems(name: &str, observed: &Observed, age: Duration, retention: Duration)
     };
     let backlog = match observed {
         Observed::Open(backlog) => backlog,
-        Observed::Creating if age < CREATING_MAX => return Vec::new(),
-        Observed::Creating => {
+        Observed::BeginsIn(wait) => {
+            let wait = duration(*wait);
+            let text = format!("Queue {name} begins in {wait}, and delivers no earlier records.");
+            let advice = "Its starting position is in the future. If that is a mistake, delete the queue, and create it with \
+                another spec.startingPosition.";
+            return vec![problem(Level::Warning, text, advice)];
+        }
+        Observed::Creating(time) if *time < CREATING_MAX => return Vec::new(),
+        Observed::Creating(_) => {
             let text = format!("Queue {name} is still CREATING, and delivers no records.");
             let advice = "Its stream must be ACTIVE, and all shard pods must run a release with queues. The error of \
                 `anabranch queue receive` has the cause.";
@@ -242,13 +259,31 @@ mod tests {
     }
 
     #[test]
+    fn a_queue_is_late_only_after_its_starting_time() {
+        let start = QueueStart::AtTimestamp(Timestamp::from_secs(1_000));
+        let level = |created, now| {
+            let [created, now] = [created, now].map(Timestamp::from_secs);
+            let found = problems(
+                "q",
+                &not_open(start, created, now),
+                Duration::from_hours(24),
+            );
+            found.first().map(|it| it.level)
+        };
+        assert_eq!(level(0, 999), Some(Level::Warning));
+        assert_eq!(level(0, 1_002), None);
+        assert_eq!(level(0, 1_030), Some(Level::Error));
+        assert_eq!(level(2_000, 2_002), None);
+    }
+
+    #[test]
     fn each_fault_of_a_queue_is_one_problem() {
         let day = Duration::from_hours(24);
-        assert!(problems("q", &open(|_| ()), day, day).is_empty());
-        assert!(problems("q", &Observed::Creating, Duration::from_secs(2), day).is_empty());
+        assert!(problems("q", &open(|_| ()), day).is_empty());
+        assert!(problems("q", &Observed::Creating(Duration::from_secs(2)), day).is_empty());
         let unavailable = Observed::Failed(QueueError::Unavailable("no leader".to_owned()));
         for (observed, level, text) in [
-            (Observed::Creating, Level::Error, "still CREATING"),
+            (Observed::Creating(day), Level::Error, "still CREATING"),
             (unavailable, Level::Error, "cannot be measured"),
             (
                 Observed::TimedOut,
@@ -276,7 +311,7 @@ mod tests {
                 "2 records of queue q expired",
             ),
         ] {
-            let found = problems("q", &observed, day, day);
+            let found = problems("q", &observed, day);
             assert_eq!(found.len(), 1, "{found:?}");
             assert_eq!(found[0].level, level, "{found:?}");
             assert!(found[0].text.contains(text), "{found:?}");

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from harness import kinesis as k
+from harness.console import Console
 from harness.server import Server
 
 ARN = f"arn:aws:kinesis:us-east-1:000000000000:queue/{hashlib.md5(b'work').hexdigest()}"
@@ -47,6 +48,15 @@ def test_a_queue_follows_its_manifest_and_keeps_its_records(tmp_path):
         refused = subprocess.run(server.command(), capture_output=True, text=True, timeout=30)
         assert refused.returncode != 0
         assert "spec.startingPosition is immutable, and the queue has the type Latest" in refused.stderr
+
+
+def test_the_status_says_when_a_queue_begins_and_the_log_has_no_warning(tmp_path):
+    file, start = tmp_path / "queue.yaml", datetime.now(UTC) + timedelta(hours=3, minutes=30)
+    write(file, startingPosition={"type": "AtTimestamp", "timestamp": start.isoformat()})
+    with Server("--manifests", str(file)) as server:
+        k.eventually(lambda: "anabranch_queue_measured{" in server.metrics(), what="a measurement")
+        k.eventually(lambda: "begins in 3 h" in str(Console(server).call("ListStreamStatus")), what="the start in the status")
+        assert "not measured" not in server.log()
 
 
 def test_a_queue_that_starts_in_the_future_delivers_no_earlier_record(tmp_path):

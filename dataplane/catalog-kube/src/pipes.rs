@@ -254,7 +254,8 @@ impl PipeCatalog for Pipes {
 pub(crate) fn catalog_error(error: kube::Error) -> PipeCatalogError {
     let text = with_causes(&error);
     match error {
-        kube::Error::Api(it) if matches!(it.code, 400..=404 | 422) => {
+        // Not 401: an expired token of this process says nothing about the request.
+        kube::Error::Api(it) if matches!(it.code, 400 | 403 | 404 | 422) => {
             PipeCatalogError::Rejected(text)
         }
         _ => PipeCatalogError::Unavailable(text),
@@ -296,4 +297,23 @@ pub(crate) fn text_entries(secret: Secret) -> BTreeMap<String, String> {
     let data = secret.data.into_iter().flatten();
     let text = data.filter_map(|(key, bytes)| Some((key, String::from_utf8(bytes.0).ok()?)));
     text.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn an_expired_token_is_no_rejection() {
+        let is_rejected = |code| {
+            let error = kube::Error::Api(Status::failure("", "").with_code(code).boxed());
+            matches!(catalog_error(error), PipeCatalogError::Rejected(_))
+        };
+        assert_eq!(
+            [401, 403, 404, 500].map(is_rejected),
+            [false, true, true, false]
+        );
+    }
 }

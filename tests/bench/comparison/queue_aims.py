@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from comparison.aims import Row, synced
+from comparison.queues import DEAD_LETTERS
 from comparison.shard_aims import OURS, beside, troubles
 
 #: Times the rate of the fastest SQS server.
@@ -88,7 +89,9 @@ def dead_letters(report: dict | None) -> list[Row]:
     text = f"{state_mib:.0f} MiB for {backlog['DeadLetters']:,}; the server grows by {growth(report):.0f} bytes for each. "
     text += f"A restart reads them in {restart['seconds']:.1f} s, and grows from {restart['emptyMib']:.0f} "
     text += f"to {restart['residentMib']:.0f} MiB, peak {restart['peakMib']:.0f}{troubles(report)}"
-    return [Row(work, aim, text, state_mib < STATE_MIB_MAX and not troubles(report))]
+    # Only a later receive makes a returned record a dead letter, so the last ones stay visible.
+    are_all_there = backlog["DeadLetters"] + backlog["Visible"] == DEAD_LETTERS and backlog["Visible"] < DEAD_LETTERS // 1000
+    return [Row(work, aim, text, are_all_there and state_mib < STATE_MIB_MAX and not troubles(report))]
 
 
 def growth(report: dict) -> float:

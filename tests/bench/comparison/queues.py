@@ -69,8 +69,8 @@ def dead_letters(server: Process) -> dict:
 
 def backlog_of(server: Process, stream: str) -> dict | None:
     command = [os.environ["ANABRANCH_BIN"], "status", stream, "--output", "json", "--endpoint-url", server.endpoint]
-    done = subprocess.run(command, env=client_environment(), capture_output=True, text=True, timeout=SECONDS_MAX, check=True)
-    return json.loads(done.stdout)["Queues"][0].get("Backlog")
+    done = subprocess.run(command, env=client_environment(), capture_output=True, text=True, timeout=SECONDS_MAX, check=False)
+    return json.loads(done.stdout)["Queues"][0].get("Backlog") if done.returncode == 0 else None
 
 
 def by_workers(peer: Peer, seconds: int, scratch: Path) -> dict:

@@ -150,7 +150,7 @@ impl Machine {
         clock: u64,
     ) -> Result<Changed, StateError> {
         let id = u128::from(identity.id);
-        let is_full = self.is_full(id);
+        let is_full = matches!(command, Command::Take(_)) && self.is_full(id);
         let queue = match (command, self.queues.get_mut(&id)) {
             (Command::Retain(retain), _) => return Ok(self.retain(retain, clock)),
             (_, Some(queue)) if queue.header.identity == identity => queue,

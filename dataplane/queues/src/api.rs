@@ -118,7 +118,7 @@ pub struct Backlog {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Limit {
     #[error(
-        "120,000 records are in flight, so receives return nothing: acknowledge records, or shorten the visibility timeout"
+        "120,000 records are in flight, so receives return nothing: acknowledge records, or wait until their visibility timeout ends"
     )]
     InFlight,
     #[error(

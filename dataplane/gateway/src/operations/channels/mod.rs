@@ -46,7 +46,7 @@ pub(crate) async fn execute(
     };
     if let Some(arn) = (request.text("ChannelARN")).or_else(|| request.text("ResourceARN")) {
         let snapshot = services.snapshot();
-        // First without the channel, so that a denied or throttled call causes no request to Kubernetes.
+        // First without the channel, so that a caller without the action, or a throttled one, causes no request to Kubernetes.
         authorize::check_channel(&snapshot, caller, action, arn, None)?;
         call_rates::admit(services, &request)?;
         let found = channels.find(&snapshot.account, arn).await?;

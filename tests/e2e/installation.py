@@ -208,6 +208,9 @@ def release(cluster: Cluster, namespace: str, *more: str, chart: Path = CHART) -
     values = ["--values", file] if file else ["--set", "image.pullPolicy=Never"]
     # Nobody waits for a minute here until a pool is quiet, or for ten until a pod is given up.
     values += ["--set", "placement.rebalanceAfterSeconds=5,placement.replaceAfterSeconds=10"]
+    if chart == CHART:
+        # As much as a gateway requests. On two busy cores, a pod without a request gets no CPU time for a minute.
+        values += ["--set", "defaultResources.shard.requests.cpu=50m,defaultResources.function.requests.cpu=50m"]
     installation = Installation(cluster, namespace, helm)
     done = installation.run_helm("install", str(chart), *values, *more)
     assert done.returncode == 0, done.stderr

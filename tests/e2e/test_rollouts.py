@@ -54,6 +54,7 @@ def may_evict(installation: Installation, pod: str) -> bool:
 
 def test_a_template_that_cannot_be_scheduled_gets_one_pod_until_it_is_reverted(installation: Installation) -> None:
     installation.stream("misplaced", 2, **THREE)
+    assert installation.get("pod", "misplaced-shards-0")["status"]["qosClass"] == "Burstable"
     before = pods(installation, "misplaced")
     with Load(installation, "misplaced") as load:
         change(installation, "misplaced", {"nodeSelector": {"disks": "none"}})

@@ -69,7 +69,9 @@ def test_a_stream_splits_after_its_leader_was_away(installation: Installation) -
         (shard,) = installation.get("shards", "--selector", "anabranch.dev/stream=returned")["items"]
         return shard.get("status", {}).get("leader")
 
-    pod = installation.until("the shard has a leader", leader)
+    # Another pod may win the first election, but the operator returns the leadership only to the first replica.
+    pod = installation.get("shard", "returned-0")["spec"]["replicas"][0]
+    installation.until("the first pod leads", lambda: leader() == pod)
     process = process_of(pod)
     if process is None:
         pytest.skip("the pods' processes are on another machine")
@@ -88,7 +90,9 @@ def test_a_stream_splits_after_its_leader_was_away(installation: Installation) -
     with producer_of(installation, "returned", 4) as producer:
         installation.until("shards are split", lambda: open_shards(installation, "returned") >= 4, 120)
     assert not producer.failures, producer.failures[:3]
-    assert "no Prometheus is configured" in installation.condition("returned", "MetricsAvailable")["message"]
+    # The condition is written apart from the number of shards, and names a pod that was slow in the last round.
+    source = lambda: installation.condition("returned", "MetricsAvailable")["message"]  # noqa: E731
+    installation.until("the source of the load is named", lambda: "no Prometheus is configured" in source())
 
 
 def reshards(installation: Installation, stream: str) -> list[dict]:
@@ -207,10 +211,14 @@ def test_a_flash_is_answered_although_the_operator_dies_under_it(measured: Insta
 
 def test_a_hot_key_is_named(measured: Installation) -> None:
     measured.stream("hot", 1, shardLimits=LIMITS, autoscaling={"minShards": 1, "maxShards": 16})
+
+    def hot() -> dict:
+        """The condition while it holds: it ends during the split that isolates the key, and with the load."""
+        condition = measured.condition("hot", "HotKey")
+        return condition if condition.get("status") == "True" else {}
+
     with producer_of(measured, "hot", 2.5, keys=lambda _: {"PartitionKey": "celebrity"}):
-        hot = lambda: measured.condition("hot", "HotKey").get("status") == "True"  # noqa: E731
-        measured.until("the key is named", hot, 180)
-    told = measured.condition("hot", "HotKey")
+        told = measured.until("the key is named", hot, 180)
     assert str(int(hashlib.md5(b"celebrity").hexdigest(), 16)) in told["message"], told
     assert open_shards(measured, "hot") <= 3
 

@@ -55,7 +55,7 @@ def test_the_plugin_shows_and_changes_the_streams_of_a_namespace(installation: I
     assert plugin("records", "shown").endswith("k\thello\n")
     plugin("reshard", "shown", "--to", "2")
     installation.until("two shards", lambda: installation.has_shards("shown", 2))
-    assert "2 shards" in plugin("status", "shown")
+    installation.until("the gateway knows them", lambda: "2 shards" in plugin("status", "shown"))
 
 
 def test_a_kubernetes_token_allows_what_its_roles_allow(installation: Installation) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from e2e.installation import Installation, Load, process_of
-from e2e.test_replication import THREE
+from e2e.test_replication import THREE, until_replaced
 
 MARK = "a record that its disk will change "
 
@@ -61,7 +61,7 @@ def test_what_a_disk_changed_is_repaired_from_another_copy(installation: Install
     for pod in damaged:
         assert change_bytes(installation.until(f"{pod} runs", lambda pod=pod: process_of(pod))) >= 60
     installation.kubectl("delete", "pod", "damaged-shards-2")
-    installation.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "pod/damaged-shards-2")
+    until_replaced(installation, "damaged-shards-2")
     kinesis.put_record(StreamName="damaged", PartitionKey="k", Data="one of the two leads")
 
     found = dict(installation.records("damaged")["k"])
@@ -78,12 +78,16 @@ def test_puts_that_are_answered_from_memory_survive_every_process(installation: 
     def answered_from_memory() -> float:
         return sum(metric(installation, pod, "anabranch_store_async_sets_total") for pod in pods("quick"))
 
+    def has_restarted(pod: str) -> bool:
+        """A pod stays Ready until its kubelet has noticed the end of the process."""
+        container = installation.get("pod", pod)["status"]["containerStatuses"][0]
+        return container["restartCount"] > 0 and container["ready"]
+
     with Load(installation, "quick") as load:
         installation.until("puts are answered from memory", lambda: answered_from_memory() > 100)
         for process in [process_of(pod) for pod in pods("quick")]:
             os.kill(process, signal.SIGKILL)
-        time.sleep(1)
-        installation.kubectl("wait", "--for=condition=Ready", "--timeout=90s", *(f"pod/{pod}" for pod in pods("quick")))
+        installation.until("all pods are ready again", lambda: all(map(has_restarted, pods("quick"))), 90)
         time.sleep(2)
     load.check()
 

@@ -36,10 +36,15 @@ def until_voters(installation: Installation, stream: str, count: int) -> None:
     installation.until(f"{count} copies", lambda: all(len(pods) == count for pods in voters_of_each(installation, stream)), 120)
 
 
+def until_replaced(installation: Installation, pod: str) -> None:
+    """Until the successor of a deleted pod is ready. `kubectl wait` fails for a pod that does not exist yet."""
+    installation.until(f"{pod} is created again", lambda: installation.get("pod", pod))
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=90s", f"pod/{pod}")
+
+
 def kill(installation: Installation, pod: str) -> None:
     installation.kubectl("delete", "pod", pod, "--grace-period=0", "--force")
-    time.sleep(1)
-    installation.kubectl("wait", "--for=condition=Ready", "--timeout=90s", f"pod/{pod}")
+    until_replaced(installation, pod)
 
 
 def test_three_copies_lie_on_three_pods(installation: Installation) -> None:

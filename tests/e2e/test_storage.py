@@ -131,8 +131,13 @@ def test_a_volume_that_cannot_grow_is_said_and_nothing_that_runs_is_touched(inst
         sent = put(installation, "rigid", 3)
         patch = {"spec": {"podTemplate": {"storage": {"size": "2Gi"}}}}
         installation.kubectl("patch", "datastream", "rigid", "--type=merge", "--patch", json.dumps(patch))
-        installation.until("it is said", lambda: installation.condition("rigid", "Degraded").get("status") == "True")
-        assert "allowVolumeExpansion" in installation.condition("rigid", "Degraded")["message"]
+
+        def is_said() -> bool:
+            """A pod that is slow to answer makes the stream Degraded too."""
+            degraded = installation.condition("rigid", "Degraded")
+            return degraded["status"] == "True" and "allowVolumeExpansion" in degraded["message"]
+
+        installation.until("it is said", is_said)
         assert installation.condition("rigid", "Ready")["status"] == "True"
         assert installation.records("rigid") == sent
     finally:

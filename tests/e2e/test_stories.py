@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from cluster.kubectl import KubectlError
-from e2e.installation import CHART, Installation, Load
+from e2e.installation import Installation, Load
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -151,6 +151,13 @@ def test_a_reshard_is_asked_for_by_object_and_by_api(installation: Installation)
 
     installation.until("its steps are told", lambda: {"Accepted", "Done"} <= told())
     kinesis = installation.kinesis()
+
+    def knows_split() -> bool:
+        summary = kinesis.describe_stream_summary(StreamName="resharded")["StreamDescriptionSummary"]
+        return (summary["StreamStatus"], summary["OpenShardCount"]) == ("ACTIVE", 2)
+
+    # A gateway refuses the merge until its watch has brought the end of the split.
+    installation.until("the gateway knows the split", knows_split)
     kinesis.merge_shards(StreamName="resharded", ShardToMerge="shardId-000000000001", AdjacentShardToMerge="shardId-000000000002")
 
     def open_shards() -> int:
@@ -282,8 +289,8 @@ def test_deleting_keeps_the_disks_unless_told_otherwise(installation: Installati
 def test_upgrades_and_goes_back_under_load(installation: Installation) -> None:
     installation.stream("upgraded", 2)
     with Load(installation, "upgraded") as load:
-        values = ["--set", "image.pullPolicy=Never", "--set", "gateway.podAnnotations.changed=yes"]
-        for command in (["upgrade", "anabranch", str(CHART), *values], ["rollback", "anabranch"]):
-            done = subprocess.run([*installation.helm, *command, "--wait", "--timeout", "2m"], capture_output=True, text=True)
-            assert done.returncode == 0, done.stderr
+        # The other values stay: without their CPU request, all shard pods would restart and starve on a busy machine.
+        installation.upgrade("gateway.podAnnotations.changed=yes", "operator.podAnnotations.changed=yes")
+        done = installation.run_helm("rollback")
+        assert done.returncode == 0, done.stderr
     load.check()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import subprocess
 import time
 from pathlib import Path
@@ -76,10 +77,17 @@ def used_mib(directory: Path) -> float:
 def test_an_iterator_expires_after_five_minutes(server, clock, new_stream):
     kinesis = k.client(server)
     stream = new_stream(server, 1)
+    now = time.time()
+
+    def stand_still_after(seconds: int) -> None:
+        """A running clock would add the time of the calls to the iterator's age."""
+        clock.set(time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(now + seconds)))
+
+    stand_still_after(0)
     position = k.iterator(kinesis, stream)
-    clock.set("+299s")
+    stand_still_after(299)
     position_2 = kinesis.get_records(ShardIterator=position)["NextShardIterator"]
-    clock.set("+302s")
+    stand_still_after(302)
     with k.refused("ExpiredIteratorException") as caught:
         kinesis.get_records(ShardIterator=position)
     text = caught.value.response["Error"]["Message"]
@@ -155,7 +163,7 @@ def test_a_start_a_year_ahead_deletes_nothing_and_its_damage_ends(server, clock,
         server.extra_args = []
     restart_at(server, clock, "+365d")
     wait_for_doubt(server, "ahead" if has_history else "stopped")
-    assert "the system clock may be wrong" in server.log()
+    k.eventually(lambda: "the system clock may be wrong" in server.log(), what="the warning")
     keys = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_REGION": "us-east-1"}
     status = subprocess.run([binary(), "status", "--endpoint-url", server.endpoint], env=keys, capture_output=True, text=True)
     expected = "The clock has jumped 365 days ahead" if has_history else "the newest record was 365 days old"
@@ -230,6 +238,9 @@ def test_a_stop_counts_after_the_wait_and_what_has_expired_stays_expired(server,
     k.eventually(lambda: stored(kinesis, raised) == ["b"], what="the record expired")
     assert stored(kinesis, longer) == ["a"]
 
+    # The history is saved up to a second after the stop counts. After an earlier kill, the wait would begin again.
+    history = server.data_dir / "clock.json"
+    k.eventually(lambda: not any(it["isAfterStop"] for it in json.loads(history.read_text())["spans"]), what="the saved history")
     server.extra_args = []
     server.restart()
     kinesis.decrease_stream_retention_period(StreamName=longer, RetentionPeriodHours=24)

@@ -91,11 +91,11 @@ def test_a_disk_filled_by_somebody_else_recovers_when_they_leave(server, small_d
     load = Load(server, stream, journal, producers=2).start().wait_acked(20)
     time.sleep(0.5)
     ballast = small_disk / "ballast"
-    with open(ballast, "wb") as file:
+    # A buffer would keep a small rest of the last write, and closing the file would fail too.
+    with open(ballast, "wb", buffering=0) as file:
         try:
             while True:
                 file.write(b"\0" * 2**20)
-                file.flush()
         except OSError:
             pass
     time.sleep(1.5)

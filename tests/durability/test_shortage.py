@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import os
 import resource
@@ -94,9 +95,13 @@ def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
 
 def test_direct_io_can_be_turned_off(server):
     def uses_direct_io() -> bool:
-        descriptors = Path(f"/proc/{server.process.pid}/fd").iterdir()
-        segments = (it.name for it in descriptors if os.path.realpath(it).endswith(".segment"))
-        flags = (Path(f"/proc/{server.process.pid}/fdinfo/{it}").read_text().split()[3] for it in segments)
+        flags = []
+        for descriptor in Path(f"/proc/{server.process.pid}/fd").iterdir():
+            # The server closes other descriptors meanwhile, such as that of the last probe.
+            with contextlib.suppress(FileNotFoundError):
+                if descriptor.readlink().suffix == ".segment":
+                    flags.append(Path(f"/proc/{server.process.pid}/fdinfo/{descriptor.name}").read_text().split()[3])
+        assert flags
         return any(int(it, 8) & os.O_DIRECT for it in flags)
 
     server.start()

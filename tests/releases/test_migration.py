@@ -108,7 +108,8 @@ def test_a_crash_at_any_step_loses_nothing(old, point, passes):
 
 def test_a_migration_that_is_killed_again_and_again_comes_to_its_end(old):
     starts = 0
-    while "migration progress" not in old.log():
+    # A slow start also logs its progress before the end.
+    while not re.search(r"copy\W+percent=100", old.log()):
         assert run_to_end(old, f"{IN_THE_COPY};store-migration-before-verify=return(abort)") == -signal.SIGABRT
         starts += 1
         assert starts < 20, "each start copies two more batches"

@@ -121,6 +121,8 @@ def test_wrong_settings_are_named_and_records_stay(tiered, wrong):
 
 @on_minio
 def test_a_poll_does_not_wait_for_a_slow_bucket_and_its_download_goes_on(tiered):
+    # A round of the backup lists the chunks of the shard too.
+    tiered.server.extra_args += ["--backup-interval", "1h"]
     tiered.start()
     tiered.put(1)
     tiered.offload()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+from pathlib import Path
 
 from harness import kinesis as k
 from tiering.tiered import Tiered
@@ -17,8 +17,9 @@ def test_a_restart_keeps_the_damage_in_the_status_until_the_object_is_back(tiere
     tiered.replace(chunk, intact[:500] + bytes([intact[500] ^ 1]) + intact[501:])
     with k.refused("InternalFailure"):
         tiered.read()
-    # The finding is stored within a second, and nothing shows that.
-    time.sleep(3)
+    # The finding is stored in the background. Only it has the name of the chunk.
+    name, log = Path(chunk).name.encode(), tiered.server.data_dir / "log"
+    k.eventually(lambda: any(name in it.read_bytes() for it in log.iterdir()), what="the stored finding")
     tiered.server.restart()
     assert "Records cannot be read" in tiered.problems()
     assert tiered.server.stop() == 0

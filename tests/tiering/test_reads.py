@@ -109,7 +109,9 @@ def test_the_manifest_of_the_manual_sets_the_local_retention_of_its_stream(tiere
     tiered.put(3)
     tiered.offload()
     assert tiered.read() == tiered.written
-    assert tiered.metric("anabranch_tier_offloaded_bytes_total") < 100_000 < tiered.metric("anabranch_tier_waiting_bytes")
+    # A round counts what it has trimmed at once, and what waits only at its end.
+    tiered.wait_for("anabranch_tier_waiting_bytes", 100_001)
+    assert tiered.metric("anabranch_tier_offloaded_bytes_total") < 100_000
 
 
 def test_an_encrypted_stream_stays_encrypted(tiered):

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 from pipes.deliveries import KEYS
-from pipes.programs import Store
+from pipes.programs import Store, stored_files
 from pipes.stand_ins import as_bytes, manifests
 
 from harness import kinesis as k
@@ -87,7 +87,7 @@ class Channel:
     def objects(self, prefix: str | None = None) -> dict[str, bytes]:
         """By their keys, in the order in which they were written."""
         root = self.store.folder / "records"
-        files = [it for it in (root / (prefix or f"kinesis-channel/{self.name}")).rglob("*") if it.is_file()]
+        files = stored_files(root / (prefix or f"kinesis-channel/{self.name}"))
         return {str(it.relative_to(root)): it.read_bytes() for it in sorted(files, key=lambda it: it.stat().st_mtime_ns)}
 
     def dead_letters(self, prefix: str = "kinesis-channel-errors") -> list[dict]:

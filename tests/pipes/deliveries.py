@@ -7,7 +7,7 @@ import json
 import subprocess
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from pipes.programs import PipeProcess, Store
+from pipes.programs import PipeProcess, Store, stored_files
 
 from harness.kinesis import eventually, read_all
 from harness.server import Server, binary
@@ -54,7 +54,7 @@ class Delivery:
 
     def files(self) -> list[Path]:
         """In the order in which they were written."""
-        return sorted((it for it in self.folder.rglob("*") if it.is_file()), key=lambda it: it.stat().st_mtime_ns)
+        return sorted(stored_files(self.folder), key=lambda it: it.stat().st_mtime_ns)
 
     def rejected(self) -> list[tuple[bytes, str]]:
         """The data of each dead letter, with its reason."""

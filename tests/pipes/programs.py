@@ -28,6 +28,11 @@ def peak_mib(pid: int) -> int:
     return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) // 1024
 
 
+def stored_files(folder: Path) -> list[Path]:
+    """Without the copies that a `Store` keeps for a moment beside a file that it replaces."""
+    return [it for it in folder.rglob("*") if ".sgwtmp" not in str(it) and it.is_file()]
+
+
 class PipeProcess:
     """`anabranch pipe` with its output."""
 
@@ -191,6 +196,12 @@ class Store:
         command = [program, "--port", f"127.0.0.1:{self.port}", "--access", "access", "--secret", "secret", "posix"]
         with (self.directory / "log").open("ab") as log:
             self.process = subprocess.Popen([*command, str(self.folder)], stdout=log, stderr=log)
+        # A refused connection would become the last error of a pipe.
+        eventually(self._listens, what="the store")
+
+    def _listens(self) -> bool:
+        with socket.socket() as client:
+            return client.connect_ex(("127.0.0.1", self.port)) == 0
 
     def kill(self) -> None:
         self.process.kill()
@@ -198,7 +209,7 @@ class Store:
 
     def query(self, text: str) -> list[tuple]:
         """`FILES` stands for all files of the bucket."""
-        files = [str(path) for path in (self.folder / "records").rglob("*.*") if path.is_file() and ".sgwtmp" not in path.parts]
+        files = [str(path) for path in stored_files(self.folder / "records") if "." in path.name]
         return duckdb.sql(text.replace("FILES", str(files))).fetchall() if files else []
 
     def __enter__(self) -> Store:

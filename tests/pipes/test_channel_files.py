@@ -179,7 +179,9 @@ def test_a_channel_that_is_created_again_does_not_deliver_what_came_between(kine
     time.sleep(0.01)
     channel.create()
     channel.put([3])
-    assert until_lines(channel, 2) == [b"1", b"3"]
+    # The worker of the deleted channel stops only within seconds, so that channel may deliver the second record.
+    files = k.eventually(lambda: channel.objects(f"kinesis-channel/{channel.name}/{channel.id}"), what="the first file")
+    assert [gzip.decompress(it) for it in files.values()] == [b"3\n"]
 
 
 def test_the_store_gets_the_key_the_class_and_the_owner(tmp_path, kinesis, make_stream, start_pipe, store):

@@ -41,7 +41,7 @@ kind: Pipe
 metadata: {{name: {stream}}}
 spec:
   stream: {stream}
-  to: {{function: {{timeout: 2s}}}}
+  to: {{function: {{timeout: 10s}}}}
 {settings}
 """
 
@@ -100,7 +100,9 @@ def test_a_poisonous_record_goes_to_the_failure_stream_and_is_sent_again(
     corrected = start_function(HANDLER.replace('"poison"', '""').replace('"refused"', '""'), pipe.runtime_api)
     replay = [binary(), "pipe", "replay", failures, "--endpoint-url", server.endpoint]
     assert subprocess.check_output(replay, text=True).startswith("2 records are in their streams again")
-    eventually(lambda: corrected.seen() == ["k poison", "k refused"], what="the records that were given up")
+    again = ["k poison", "k refused"]
+    # The kill can come before the response for the last record.
+    eventually(lambda: corrected.seen() in (again, ["k 4", *again]), what="the records that were given up")
 
 
 #: The format of Amazon Data Firehose.

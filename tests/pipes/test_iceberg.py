@@ -61,9 +61,10 @@ def test_each_record_is_one_row(kinesis, make_stream, start_pipe, catalog):
     count = lambda: len(catalog.rows("web.clicks"))  # noqa: E731
     process = start_pipe(manifest)
     for start in range(0, total, 500):
+        # After the put, its rows may be there already.
+        before = count() if start in (0, 2000) else None
         put(kinesis, stream, range(start, start + 500))
-        if start in (0, 2000):
-            before = count()
+        if before is not None:
             eventually(lambda before=before: count() > before, what=f"more rows: {process.log()}")
             process.kill()
             process = start_pipe(manifest)

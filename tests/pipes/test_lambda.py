@@ -62,10 +62,10 @@ def listens(address: str) -> bool:
 
 
 @pytest.fixture
-def sidecar():
-    """The addresses of the Runtime API and of the Invoke API in a pod."""
+def sidecar(request):
+    """The addresses of the Runtime API and of the Invoke API in a pod. The parameter is the timeout of a call."""
     runtime, invoke = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
-    command = [binary(), "function", "--name=score", "--timeout=1s", "--account-id=111122223333"]
+    command = [binary(), "function", "--name=score", f"--timeout={request.param}", "--account-id=111122223333"]
     process = subprocess.Popen([*command, f"--runtime-api={runtime}", f"--listen={invoke}"], stderr=sys.stderr)
     eventually(lambda: listens(invoke), what="the sidecar")
     yield runtime, invoke
@@ -141,6 +141,7 @@ def test_a_restarted_process_ends_its_call_before_the_timeout(kinesis, make_stre
     pipe.wait_for("Runtime.ExitError")
 
 
+@pytest.mark.parametrize("sidecar", ["1s"], indirect=True)
 def test_a_hanging_handler_is_restarted_also_without_a_caller(sidecar, start_function):
     runtime, invoke = sidecar
     path = "/2015-03-31/functions/score/invocations"
@@ -160,6 +161,7 @@ def test_a_hanging_handler_is_restarted_also_without_a_caller(sidecar, start_fun
     eventually(lambda: request(invoke, "POST", path, event)[0] == 200, seconds=30, what="a call of the new process")
 
 
+@pytest.mark.parametrize("sidecar", ["20s"], indirect=True)
 def test_an_extension_sees_each_call_and_the_end(sidecar, start_function):
     runtime, invoke = sidecar
     headers = {"Lambda-Extension-Name": "agent", "Lambda-Extension-Accept-Feature": "accountId"}

@@ -36,10 +36,11 @@ spec:
         count = lambda: postgres.query("SELECT count(*) FROM loaded")[0][0]  # noqa: E731
         process = start_pipe(manifest)
         for start in range(0, total, 500):
+            # After the put, its rows may be there already.
+            before = count() if start in (0, 2500) else None
             texts = [json.dumps({"id": number, "text": "it's"}) for number in range(start, start + 500)]
             kinesis.put_records(StreamName=stream, Records=[{"Data": text.encode(), "PartitionKey": text} for text in texts])
-            if start in (0, 2500):
-                before = count()
+            if before is not None:
                 eventually(lambda before=before: count() > before, what="more rows")
                 process.kill()
                 process = start_pipe(manifest)

@@ -45,7 +45,8 @@ def put(kinesis, stream: str, numbers: range) -> None:
 def test_records_of_all_shards_are_in_one_parquet_file_for_each_folder(kinesis, make_stream, start_pipe, store):
     stream = make_stream(4)
     put(kinesis, stream, range(500))
-    start_pipe(pipe(store, stream, "format: Parquet, partitionBy: [kind]", "{window: 2s}"))
+    # A short window can end before the last shard is read.
+    start_pipe(pipe(store, stream, "format: Parquet, partitionBy: [kind]", "{records: 500}"))
     count = "SELECT count(*), sum(id), count(DISTINCT kind), count(DISTINCT filename) FROM read_parquet(FILES, filename = true)"
     eventually(lambda: store.query(count) == [(500, sum(range(500)), 3, 3)], what="three files")
     assert {path.name for path in (store.folder / "records").glob("kind=*")} == {"kind=k0", "kind=k1", "kind=k2"}

@@ -8,7 +8,7 @@ from pipes.test_control import anabranch, until_blocked
 
 import pytest
 
-from harness.kinesis import eventually
+from harness.kinesis import eventually, wait_active
 
 #: Adds up the numbers of each window, and writes the sums to a file.
 HANDLER = """
@@ -70,9 +70,13 @@ def test_each_record_counts_once_in_its_window(kinesis, make_stream, start_pipe,
             functions.append(start_function(HANDLER, pipe.runtime_api))
         if start == 400:
             kinesis.split_shard(StreamName=stream, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(2**127))
+            wait_active(kinesis, stream)
 
     def windows() -> list[dict]:
-        return [json.loads(line) for function in functions for line in function.seen()]
+        before, after = (function.seen() for function in functions)
+        # A final call that the kill has interrupted is repeated with the same state.
+        repeated = int(before[-1:] == after[:1])
+        return [json.loads(line) for line in before + after[repeated:]]
 
     eventually(lambda: sum(window["records"] for window in windows()) >= 600, what=f"all windows: {windows()}")
     assert sum(window["sum"] for window in windows()) == sum(range(600))

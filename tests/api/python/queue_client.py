@@ -45,7 +45,8 @@ class Queue:
         return self.kinesis.describe_queue(QueueARN=self.arn)["QueueDescription"]
 
     def wait_active(self) -> None:
-        k.eventually(lambda: self.describe()["QueueStatus"] == "ACTIVE", seconds=30, what=f"queue {self.name} ACTIVE")
+        # The polls are faster than AWS's rate of DescribeQueue, which some servers enforce.
+        k.eventually(lambda: k.patiently(self.describe)["QueueStatus"] == "ACTIVE", seconds=30, what=f"queue {self.name} ACTIVE")
 
     def delete(self) -> None:
         self.kinesis.delete_queue(QueueARN=self.arn)

@@ -281,7 +281,8 @@ def test_a_stream_that_becomes_provisioned_shows_no_autoscaler():
         stream.until("the autoscaler reports", lambda: stream.details()["Autoscaling"])
         stream.kinesis.update_stream_mode(StreamARN=k.stream_arn(stream.name), StreamModeDetails={"StreamMode": "PROVISIONED"})
         stream.until("the report is gone", lambda: stream.details()["Autoscaling"] is None)
-        assert 'anabranch_autoscaler_open_shards{stream="switched"}' not in server.metrics()
+        series = 'anabranch_autoscaler_open_shards{stream="switched"}'
+        stream.until("the series is gone", lambda: series not in server.metrics())
 
 
 def test_an_invalid_window_is_named_at_the_start(tmp_path):

@@ -133,7 +133,8 @@ def test_a_sign_in_works_under_any_name_but_not_from_another_origin(server):
 def test_without_a_sign_in_only_known_names_work():
     with Server("--console-hosts", "console.example.com") as server:
         console = Console(server)
-        assert f"{server.admin}/console/" in server.log()
+        # The server is ready before it says so.
+        k.eventually(lambda: f"{server.admin}/console/" in server.log(), what="the address in the log")
         for host in (f"localhost:{server.admin_port}", "console.example.com"):
             assert console.request("POST", "ListStreamStatus", host=host, origin=f"http://{host}")[0] == 200
         for method, path in (("POST", "ListStreamStatus"), ("GET", "session")):

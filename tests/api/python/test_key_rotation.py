@@ -34,7 +34,9 @@ def test_an_encryption_key_rotates_between_puts_and_reads(tmp_path):
 
         def write(text, logged="encryption keys in use"):
             before = server.log().count(logged)
-            keys.write_text(text)
+            # In one step: the server logs the same line for a file that is still empty.
+            (tmp_path / "next.yaml").write_text(text)
+            (tmp_path / "next.yaml").replace(keys)
             k.eventually(lambda: put_and_read() and server.log().count(logged) > before, what=logged)
 
         first = put_and_read()

@@ -73,7 +73,9 @@ def test_a_full_gateway_throttles_new_puts_but_not_the_retry_of_a_stored_one():
 
         first, connection = put("stored", 1).json(), Connection(server)
         with stalled_put(server, MIB - OVERHEAD), stalled_put(server, MIB - OVERHEAD):
-            k.eventually(lambda: wire.json("PutRecords", {}).error[1] == THROTTLED, seconds=3)
+            # The server reads both heads meanwhile. A put that overtook one would take its room.
+            assert wire.json("ListStreams", {}).status == 200
+            k.eventually(lambda: wire.json("PutRecords", {}).error[1] == THROTTLED, seconds=5)
             assert [put("throttled", attempt).error[:2] for attempt in (1, 2)] == [(400, THROTTLED)] * 2
             # The connection stays usable, although the server has not decoded the body.
             with pytest.raises(Refused, match=THROTTLED):

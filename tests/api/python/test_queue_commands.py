@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
 import signal
 import subprocess
 import threading
+from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,8 +20,11 @@ from api.python.test_command_line import ENVIRONMENT, on_terminal, start
 from harness import kinesis as k
 from harness.console import Console
 from harness.server import Server, binary
+from harness.wire import Wire
 
 ON_DEMAND = {"StreamMode": "ON_DEMAND"}
+#: For the first receive of a queue. A busy server may need more than the default second to find its records.
+PATIENT = ("--wait", "30s")
 
 
 def run(server: Server, *arguments: str, stdin: str = "", key: str | None = None) -> subprocess.CompletedProcess:
@@ -40,11 +47,14 @@ def status(server: Server, queue: Queue) -> dict:
     return json.loads(output(server, "status", queue.stream, "-o", "json"))
 
 
-def wait_for_backlog(server: Server, queue: Queue, **expected: int) -> None:
-    def matches() -> bool:
-        return expected.items() <= (status(server, queue)["Queues"][0]["Backlog"] or {}).items()
+def wait_for_backlog(server: Server, queue: Queue, **expected: int) -> dict:
+    """Returns the status that has it."""
 
-    k.eventually(matches, seconds=20, what=f"the backlog {expected}")
+    def matching() -> dict | None:
+        details = status(server, queue)
+        return details if expected.items() <= (details["Queues"][0]["Backlog"] or {}).items() else None
+
+    return k.eventually(matching, seconds=20, what=f"the backlog {expected}")
 
 
 def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
@@ -56,6 +66,33 @@ def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
         queue.set_visibility(records[first : first + 10], 0)
     assert queue.receive() == []
     return values
+
+
+@contextlib.contextmanager
+def delaying_restores(server: Server, wait: Callable[[], object]) -> Iterator[SimpleNamespace]:
+    """A proxy that passes on the response to a restore when `wait` has returned."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = self.rfile.read(int(self.headers["content-length"]))
+            response = Wire(server).request(body=body, headers=dict(self.headers))
+            if self.headers["x-amz-target"].endswith(".RestoreDeadLetterQueueRecords"):
+                wait()
+            self.send_response_only(response.status)
+            for name, value in response.headers.items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(response.body)
+
+        def log_message(self, *_):
+            pass
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as proxy:
+        threading.Thread(target=proxy.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield SimpleNamespace(endpoint=f"http://127.0.0.1:{proxy.server_port}")
+        finally:
+            proxy.shutdown()
 
 
 @pytest.fixture
@@ -76,7 +113,7 @@ def test_queues_are_listed_and_completed(server, queue, stream):
 
 def test_received_records_are_acknowledged_by_argument_and_by_either_output(server, queue):
     queue.put(*(b"job %d" % number for number in range(27)))
-    first = columns(output(server, "queue", "receive", queue.name, "-n", "12"))
+    first = columns(output(server, "queue", "receive", queue.name, "-n", "12", *PATIENT))
     as_text = output(server, "queue", "receive", queue.arn, "-n", "3", "-v")
     as_json = output(server, "queue", "receive", queue.name, "-n", "100", "-o", "json", "--codec", "cbor")
     printed = [it[-1] for it in first + columns(as_text)] + [json.loads(it)["data"] for it in as_json.splitlines()]
@@ -139,13 +176,13 @@ def test_receive_waits_longer_than_one_request_may_take(server, queue):
 
 def test_receive_without_a_visibility_timeout_makes_no_dead_letters(server, queue):
     queue.put(b"job")
-    assert len(columns(output(server, "queue", "receive", queue.name, "--visibility", "0"))) == 1
+    assert len(columns(output(server, "queue", "receive", queue.name, "--visibility", "0", *PATIENT))) == 1
     assert queue.take(1)[0]["ReceiveCount"] == 2
 
 
 def test_a_terminal_gets_control_characters_escaped(server, queue):
     queue.put(b"data\x1b]0;title\x07\x9b", key="key\x1b[2J\n")
-    shown = on_terminal(server.endpoint, "queue", "receive", queue.name, "-v")
+    shown = on_terminal(server.endpoint, "queue", "receive", queue.name, "-v", *PATIENT)
     assert shown.endswith(b"  1  key\\u001b[2J\\n\tdata\\u001b]0;title\\u0007\\x9b\n")
 
 
@@ -197,14 +234,20 @@ def test_restore_all_ends_while_workers_fail_and_producers_write(server, strict)
     def produce() -> None:
         # Later than the start of the command.
         k.eventually(lambda: strict.counters(server).get("restored_records"), seconds=30)
-        while not stop.wait(0.2):
+        # Slowly, because the command gives up if it finds ten new dead letters at once.
+        while not stop.wait(0.5):
             strict.put(b"new")
+
+    def have_failed_again() -> bool:
+        return (status(server, strict)["Queues"][0]["Backlog"] or {}).get("DeadLetters", 0) >= 25
 
     threads = [threading.Thread(target=it) for it in (fail, produce)]
     for thread in threads:
         thread.start()
     try:
-        done = run(server, "queue", "restore", strict.name, "--all")
+        # The command ends after a second without a dead letter, and a worker can stall for longer.
+        with delaying_restores(server, lambda: k.eventually(have_failed_again, seconds=20)) as proxy:
+            done = run(proxy, "queue", "restore", strict.name, "--all")
     finally:
         stop.set()
         for thread in threads:
@@ -218,12 +261,14 @@ def test_the_status_shows_the_backlog_and_the_dead_letters(server, strict):
     strict.put(*[b"job"] * 5)
     strict.take(1, Limit=1, VisibilityTimeoutSeconds=600)
     wait_for_backlog(server, strict, Visible=4, InFlight=1, DeadLetters=2)
-    assert re.search(rf"^{strict.name} +{strict.stream} +4 +1 +2 +\d+ s +ACTIVE$", output(server, "status"), re.M)
-    assert f"warning: Queue {strict.name} has 2 dead letters." in output(server, "status", strict.stream)
+    # Each status measures anew, and has no backlog if that takes a second.
+    row = rf"^{strict.name} +{strict.stream} +4 +1 +2 +\d+ s +ACTIVE$"
+    k.eventually(lambda: re.search(row, output(server, "status"), re.M), seconds=20, what="the row of the queue")
+    warning = f"warning: Queue {strict.name} has 2 dead letters."
+    k.eventually(lambda: warning in output(server, "status", strict.stream), seconds=20, what="the warning")
 
     strict.acknowledge(strict.take(2, dead=True), dead=True)
-    wait_for_backlog(server, strict, DeadLetters=0)
-    details = status(server, strict)
+    details = wait_for_backlog(server, strict, DeadLetters=0)
     assert details["Problems"] == []
     assert details["Health"]["Text"].endswith(f"Queue {strict.name} has 5 unacknowledged records.")
 

@@ -48,7 +48,8 @@ def test_dead_letters_are_received_restored_and_acknowledged(server, make_queue,
     queue = make_queue(on_demand, QueueAttributes=dead_after(2))
     queue.put(b"discard", b"restore", key="one shard")
     for count in (1, 2):
-        records = queue.take(2)
+        # A receive that ended before the server has found the records would count as an empty one.
+        records = queue.take(2, WaitTimeSeconds=20)
         assert [it["ReceiveCount"] for it in records] == [count] * 2
         assert queue.restore(records) == (0, [INVALID] * 2)
         assert queue.set_visibility(records, 0) == (2, [])

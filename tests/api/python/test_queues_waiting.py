@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import httpx
 import pytest
+from botocore.exceptions import ClientError
 
 from api.python.queue_client import Queue, data
 from harness import kinesis as k
@@ -35,19 +36,20 @@ def create(server: Server, **settings) -> Queue:
 def test_a_put_wakes_one_waiting_receive(queue):
     with ThreadPoolExecutor(2) as threads:
         began = time.monotonic()
-        waiting = [threads.submit(lambda: (queue.receive(WaitTimeSeconds=4), time.monotonic() - began)) for _ in range(2)]
+        waiting = [threads.submit(lambda: (queue.receive(WaitTimeSeconds=6), time.monotonic() - began)) for _ in range(2)]
         time.sleep(0.5)
         queue.put(b"a")
         (woken, woken_after), (empty, empty_after) = sorted((it.result() for it in waiting), key=lambda it: it[1])
     assert (data(woken), empty) == ([b"a"], [])
-    assert woken_after < 3.9 < empty_after
+    assert woken_after < 5.9 < empty_after
 
 
 @pytest.mark.parametrize("version", ["HTTP/1.1", "HTTP/2"])
 def test_a_client_that_disconnects_leaves_nothing_in_flight(server, wire, queue, version):
     async def give_up():
         body = json.dumps({"QueueARN": queue.arn, "WaitTimeSeconds": 20, "VisibilityTimeoutSeconds": 600})
-        async with httpx.AsyncClient(http1=version == "HTTP/1.1", http2=version == "HTTP/2", timeout=0.5) as client:
+        timeout = httpx.Timeout(30, read=0.5)
+        async with httpx.AsyncClient(http1=version == "HTTP/1.1", http2=version == "HTTP/2", timeout=timeout) as client:
             await client.post(server.endpoint, content=body, headers=wire.headers("ReceiveQueueRecords", JSON_TYPE))
 
     with pytest.raises(httpx.ReadTimeout):
@@ -59,11 +61,12 @@ def test_a_client_that_disconnects_leaves_nothing_in_flight(server, wire, queue,
 
 
 def test_waiting_receives_hold_no_memory_for_bodies_outlast_request_timeouts_and_end_with_the_server():
-    with Server("--request-head-timeout=1s", "--request-body-timeout=1s") as server, contextlib.ExitStack() as stack:
+    # On a busy machine, seconds can pass between the parts of a request.
+    with Server("--request-head-timeout=4s", "--request-body-timeout=4s") as server, contextlib.ExitStack() as stack:
         queue = create(server)
         # Each takes 16 KiB of the 4 MiB that small requests share.
         waiting = [stack.enter_context(contextlib.closing(begin_receive(server, queue, 16_000))) for _ in range(300)]
-        time.sleep(1.5)
+        time.sleep(4.5)
         assert queue.describe()["QueueStatus"] == "ACTIVE"
         began = time.monotonic()
         assert server.stop() == 0
@@ -81,8 +84,16 @@ def test_a_response_without_memory_is_throttled_and_its_record_given_back():
             with k.refused("ThrottlingException"):
                 queue.receive(WaitTimeSeconds=20)
         assert 'cause="responses"} 1' in server.metrics()
-        time.sleep(0.3)
-        assert [it["ReceiveCount"] for it in queue.take(1)] == [1]
+
+        def receive() -> list[dict]:
+            """The memory is free when the server has noticed the closed connection."""
+            try:
+                return queue.receive()
+            except ClientError as error:
+                assert error.response["Error"]["Code"] == "ThrottlingException"
+                return []
+
+        assert [it["ReceiveCount"] for it in k.eventually(receive, seconds=30, what="the second record")] == [1]
 
 
 def test_each_record_is_acknowledged_once_while_shards_split_and_merge(tmp_path):

@@ -14,12 +14,13 @@ SHARD = "shardId-000000000000"
 
 @pytest.fixture
 def subscribed(kinesis, server):
-    """Subscribe with a client of its own; streams are closed after the test."""
-    opened = []
+    """Subscribe with a client of the test's own; streams are closed after the test."""
+    # One for all subscriptions: on a busy machine, a new client takes much of the five seconds that some tests have.
+    client, opened = k.client(server), []
 
     def subscribe(consumer, shard=SHARD, **position):
         position = position or {"Type": "TRIM_HORIZON"}
-        answer = k.client(server).subscribe_to_shard(ConsumerARN=consumer, ShardId=shard, StartingPosition=position)
+        answer = client.subscribe_to_shard(ConsumerARN=consumer, ShardId=shard, StartingPosition=position)
         opened.append(answer["EventStream"])
         return answer["EventStream"]
 

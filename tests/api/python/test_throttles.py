@@ -94,13 +94,23 @@ def test_five_reads_a_second(limited, limited_stream):
 def test_a_large_answer_blocks_the_shard_for_seconds(limited, limited_stream):
     fill(limited, limited_stream, 9)
     time.sleep(1.2)
-    page = limited.get_records(ShardIterator=k.iterator(limited, limited_stream))
+    position, began = k.iterator(limited, limited_stream), time.monotonic()
+    page = limited.get_records(ShardIterator=position)
+    received = time.monotonic()
     assert sum(len(record["Data"]) for record in page["Records"]) > 8_000_000
-    time.sleep(1.2)
-    with pytest.raises(limited.exceptions.ProvisionedThroughputExceededException):
-        limited.get_records(ShardIterator=page["NextShardIterator"])
-    time.sleep(4)
-    limited.get_records(ShardIterator=page["NextShardIterator"])
+
+    def is_admitted() -> bool:
+        sent = time.monotonic()
+        try:
+            limited.get_records(ShardIterator=page["NextShardIterator"])
+        except limited.exceptions.ProvisionedThroughputExceededException:
+            assert sent - received < 5.2
+            return False
+        return True
+
+    # At 2 MiB/s, the response costs 4.3 s. A delay of this process breaks neither bound.
+    k.eventually(is_admitted, what="the next read")
+    assert time.monotonic() - began > 4
 
 
 def test_one_shards_throttle_is_not_anothers(limited, make_limited_stream):

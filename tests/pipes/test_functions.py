@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import subprocess
 
+from harness import kinesis as k
 from harness.kinesis import eventually, read_all
-from harness.server import binary
+from harness.server import Server, binary, free_port
 
 #: Writes what it has processed to a file, and fails as the records say.
 HANDLER = """
@@ -26,6 +27,8 @@ def handler(event, context):
                 time.sleep(60)
             print(record["kinesis"]["partitionKey"], data, file=seen, flush=True)
 """
+#: Responds a second after it has written.
+SLOW_HANDLER = HANDLER + "    time.sleep(1)\n"
 
 
 def put(kinesis, stream: str, *data: str, key: str = "k") -> list[str]:
@@ -73,6 +76,31 @@ def test_a_stopped_pipe_continues_at_its_position(kinesis, make_stream, start_pi
     pipe = start_pipe(None, stream)
     function = start_function(HANDLER, pipe.runtime_api)
     eventually(lambda: function.seen() == ["k 3"], what="the third record")
+
+
+def test_the_stop_of_a_pipe_lets_a_call_end(kinesis, make_stream, start_pipe, start_function):
+    stream = make_stream()
+    pipe = start_pipe(None, stream)
+    function = start_function(SLOW_HANDLER, pipe.runtime_api)
+    put(kinesis, stream, "1")
+    eventually(function.seen, what="the call")
+    pipe.stop()
+    assert "1 records sent" in pipe.log()
+
+
+def test_the_stop_of_a_server_lets_a_call_end(start_function, tmp_path):
+    folder, runtime_api = tmp_path / "manifests", f"127.0.0.1:{free_port()}"
+    folder.mkdir()
+    stream = "apiVersion: anabranch.dev/v1alpha1\nkind: DataStream\nmetadata: {name: orders}\nspec: {}\n---"
+    (folder / "all.yaml").write_text(stream + function_pipe("orders"))
+    with Server("--manifests", str(folder), "--runtime-api", runtime_api) as server:
+        function = start_function(SLOW_HANDLER, runtime_api)
+        put(k.client(server), "orders", "1")
+        eventually(function.seen, what="the call")
+        assert server.stop() == 0
+        function.kill()
+        put(k.client(server.start()), "orders", "2")
+        assert eventually(start_function(HANDLER, runtime_api).seen, what="the next call") == ["k 2"]
 
 
 def test_a_poisonous_record_goes_to_the_failure_stream_and_is_sent_again(

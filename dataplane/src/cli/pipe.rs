@@ -224,15 +224,14 @@ fn read(file: &Path) -> Result<Manifests, Failure> {
     Ok(manifests)
 }
 
-/// Opens the Runtime API of each function, until `stop` is cancelled.
+/// Opens the Runtime API of each function, until the environment is dropped.
 async fn environment(
     pipes: &[DesiredPipe],
     client: &ClientArgs,
     runtime_api: SocketAddr,
-    (tasks, stop): (&TaskTracker, &CancellationToken),
 ) -> Result<Environment, Failure> {
     let kinesis = Arc::new(client.connect()?);
-    let mut functions = LocalFunctions::new(runtime_api, tasks, stop);
+    let mut functions = LocalFunctions::new(runtime_api);
     for pipe in pipes {
         functions.open(pipe, None).await?;
     }
@@ -241,9 +240,7 @@ async fn environment(
 
 async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
     let Manifests { pipes, secrets, .. } = read(&args.file)?;
-    let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-    let opening = environment(&pipes, &args.client, args.runtime_api, (&tasks, &stop));
-    let environment = Arc::new(opening.await?);
+    let environment = Arc::new(environment(&pipes, &args.client, args.runtime_api).await?);
     let mut is_refused = false;
     for pipe in pipes {
         let (name, stream) = (pipe.name.clone(), pipe.stream.clone());
@@ -292,10 +289,9 @@ async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
     let Manifests { pipes, secrets, .. } = manifests;
     let names: Vec<_> = pipes.iter().map(|pipe| pipe.name.as_str()).collect();
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-    let opening = environment(&pipes, &args.client, args.runtime_api, (&tasks, &stop));
     let worker = LocalWorker::start(
         (&names.join(","), new_worker_id()),
-        opening.await?,
+        environment(&pipes, &args.client, args.runtime_api).await?,
         &tasks,
         &stop,
     );

@@ -9,8 +9,7 @@ use anabranch_pipes::{FunctionHost, FunctionSettings, Runtimes};
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{info, warn};
 
 pub(crate) struct LocalFunctions {
@@ -19,8 +18,9 @@ pub(crate) struct LocalFunctions {
     hosts: BTreeMap<String, Served>,
     /// Where each pipe calls its function.
     addresses: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    closed: CancellationToken,
+    /// Cancels `closed`.
+    keeps_open: Arc<DropGuard>,
 }
 
 struct Served {
@@ -30,21 +30,24 @@ struct Served {
 }
 
 impl LocalFunctions {
-    /// The Runtime APIs stay open until `stop` is cancelled.
-    pub(crate) fn new(first: SocketAddr, tasks: &TaskTracker, stop: &CancellationToken) -> Self {
+    /// The Runtime APIs stay open until this and its environments are dropped. So a worker that stops still gets the
+    /// responses to its last calls.
+    pub(crate) fn new(first: SocketAddr) -> Self {
+        let closed = CancellationToken::new();
         Self {
             next: first,
             hosts: BTreeMap::new(),
             addresses: Arc::default(),
-            tasks: tasks.clone(),
-            stop: stop.clone(),
+            keeps_open: Arc::new(closed.clone().drop_guard()),
+            closed,
         }
     }
 
     /// For `Environment::function_url`.
     pub(super) fn urls(&self) -> Box<dyn Fn(&str) -> String + Send + Sync> {
-        let addresses = Arc::clone(&self.addresses);
+        let (addresses, keeps_open) = (Arc::clone(&self.addresses), Arc::clone(&self.keeps_open));
         Box::new(move |pipe| {
+            let _captured = &keeps_open;
             let addresses = addresses.lock().unwrap_or_else(PoisonError::into_inner);
             let address = addresses.get(pipe);
             address.map_or_else(String::new, |address| format!("http://{address}"))
@@ -104,8 +107,8 @@ impl LocalFunctions {
             listener.with_context(|| format!("listen on {wanted} for the function of {pipe}"))?;
         let address = listener.local_addr()?;
         let serving = Arc::clone(&host).serve(listener, None);
-        let serving = self.stop.clone().run_until_cancelled_owned(serving);
-        let task = self.tasks.spawn(async move {
+        let serving = self.closed.clone().run_until_cancelled_owned(serving);
+        let task = tokio::spawn(async move {
             if let Some(Err(error)) = serving.await {
                 warn!(%error, "the Runtime API has stopped");
             }

@@ -246,15 +246,14 @@ impl RunningServer {
             .map_err(anyhow::Error::msg)?;
         let own_key = self.own_key.clone();
         let kinesis = Kinesis::connect(endpoint, &options.region, own_key);
-        let (tasks, stop) = (self.pipe_tasks.clone(), self.stop_pipes.clone());
         let runner = PipeRunner {
             catalog: Arc::clone(&components.pipes),
             kinesis: Arc::new(kinesis.map_err(anyhow::Error::msg)?),
-            functions: LocalFunctions::new(options.runtime_api, &tasks, &stop),
+            functions: LocalFunctions::new(options.runtime_api),
             registry: components.registry.clone(),
             update_metrics: Arc::clone(&self.update_pipe_metrics),
-            tasks,
-            stop,
+            tasks: self.pipe_tasks.clone(),
+            stop: self.stop_pipes.clone(),
             worker: None,
         };
         runner.start().await

@@ -375,6 +375,16 @@ impl PipeReport {
     }
 
     pub(crate) fn trouble(&self, place: Place, cause: Cause, error: &str) {
+        self.lock().last_error.note(error);
+        self.hold_up(place, cause, error);
+    }
+
+    /// Shows in the state only: as the last error, it would outlast the start and hide the next dead letters.
+    pub(crate) fn slow_start(&self, place: Place) {
+        self.hold_up(place, Cause::Target, "the pipe has not started yet");
+    }
+
+    fn hold_up(&self, place: Place, cause: Cause, error: &str) {
         let mut facts = self.lock();
         let before = facts.troubles.get(&place);
         let before = before.filter(|before| before.cause == cause);
@@ -388,7 +398,6 @@ impl PipeReport {
             cause,
             error: error.to_owned(),
         };
-        facts.last_error.note(error);
         facts.troubles.insert(place, trouble);
     }
 
@@ -655,6 +664,16 @@ mod tests {
             health.unmapped_fields.as_deref(),
             Some("1 value had no column: a")
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_start_is_a_state_and_no_error() {
+        let report = PipeReport::default();
+        report.slow_start(report.new_place());
+        tokio::time::advance(TROUBLE_MIN).await;
+        let health = report.health();
+        assert!(health.state.ends_with("the pipe has not started yet"));
+        assert_eq!(health.last_error, None);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use super::services::{Outputs, Services};
 use super::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
 use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
-use crate::report::{Cause, PipeReport};
+use crate::report::PipeReport;
 use crate::retry::Backoff;
 use crate::state::PipeState;
 use crate::stored::{PositionBuilder, ReplayOrder};
@@ -127,7 +127,7 @@ impl PipeTask {
             return started;
         }
         let place = self.report.new_place();
-        (self.report).trouble(place, Cause::Target, "the pipe has not started yet");
+        self.report.slow_start(place);
         let started = starting.await;
         self.report.clear(place);
         started

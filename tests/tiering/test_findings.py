@@ -8,6 +8,14 @@ from harness import kinesis as k
 from tiering.tiered import Tiered
 
 
+def is_in_log(tiered: Tiered, text: str) -> bool:
+    try:
+        return any(text.encode() in it.read_bytes() for it in (tiered.server.data_dir / "log").iterdir())
+    except FileNotFoundError:
+        # The offload has freed a segment meanwhile.
+        return False
+
+
 def test_a_restart_keeps_the_damage_in_the_status_until_the_object_is_back(tiered: Tiered) -> None:
     tiered.start()
     tiered.put(1, size=1_000)
@@ -18,8 +26,7 @@ def test_a_restart_keeps_the_damage_in_the_status_until_the_object_is_back(tiere
     with k.refused("InternalFailure"):
         tiered.read()
     # The finding is stored in the background. Only it has the name of the chunk.
-    name, log = Path(chunk).name.encode(), tiered.server.data_dir / "log"
-    k.eventually(lambda: any(name in it.read_bytes() for it in log.iterdir()), what="the stored finding")
+    k.eventually(lambda: is_in_log(tiered, Path(chunk).name), what="the stored finding")
     tiered.server.restart()
     assert "Records cannot be read" in tiered.problems()
     assert tiered.server.stop() == 0

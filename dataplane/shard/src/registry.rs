@@ -511,6 +511,9 @@ impl ShardRegistry {
             shard.group().end().await;
         }
         self.shared.faults.save().await;
+        if let Some(tier) = self.tier() {
+            tier.save_findings(&*self.store).await;
+        }
     }
 
     /// Reads one entry from disk, and replaces it with another replica's copy if it is damaged. Returns `None` if this

@@ -171,7 +171,7 @@ impl Tier {
         if let Some(served) = served {
             self.lock().forget_removed(served);
         }
-        self.save(&**registry.store()).await;
+        self.save_findings(&**registry.store()).await;
         let Some(served) = served else {
             return;
         };
@@ -234,7 +234,7 @@ impl Tier {
         Ok(())
     }
 
-    async fn save(&self, store: &dyn Store) {
+    pub(crate) async fn save_findings(&self, store: &dyn Store) {
         let mut set = WriteSet::new();
         let unsaved = {
             let mut state = self.lock();

@@ -35,6 +35,18 @@ fn put_back(server: &Server, (chunk, bytes): (ChunkName, Bytes)) {
     server.backend.insert(&chunk.to_string(), bytes);
 }
 
+/// Returns the intact chunk.
+async fn read_damaged_chunk(server: &Server) -> (ChunkName, Bytes) {
+    let (chunk, intact) = take(server, 0);
+    let mut changed = intact.to_vec();
+    changed[20] ^= 1;
+    put_back(server, (chunk, changed.into()));
+    let shard = server.shard();
+    let read = shard.read(ReadFrom::TrimHorizon, everything()).await;
+    assert!(read.is_err_and(|it| it.is_damage()));
+    (chunk, intact)
+}
+
 /// Whether the status of the server and that of its backup have `text`.
 fn reports(server: &Server, text: &str) -> bool {
     let of_backup = server.registry.unreadable_in_bucket();
@@ -64,13 +76,7 @@ async fn a_missing_chunk_is_reported_after_a_restart_until_all_are_back() {
 #[tokio::test(start_paused = true)]
 async fn the_damage_that_a_read_has_met_is_reported_after_a_restart_until_it_is_repaired() {
     let server = Server::tiered().await;
-    let (chunk, intact) = take(&server, 0);
-    let mut changed = intact.to_vec();
-    changed[20] ^= 1;
-    put_back(&server, (chunk, changed.into()));
-    let shard = server.shard();
-    let read = shard.read(ReadFrom::TrimHorizon, everything()).await;
-    assert!(read.is_err_and(|it| it.is_damage()));
+    let (chunk, intact) = read_damaged_chunk(&server).await;
     work(&server).await;
     let server = server.restarted().await;
     work(&server).await;
@@ -81,15 +87,16 @@ async fn the_damage_that_a_read_has_met_is_reported_after_a_restart_until_it_is_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stop_stores_what_a_read_has_found_since_the_last_review() {
+    let server = Server::tiered().await;
+    read_damaged_chunk(&server).await;
+    assert!(reports(&server.restarted().await, "is damaged"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_missing_chunk_that_comes_back_does_not_end_the_damage_of_another() {
     let server = Server::tiered().await;
-    let (chunk, intact) = take(&server, 0);
-    let mut changed = intact.to_vec();
-    changed[20] ^= 1;
-    put_back(&server, (chunk, changed.into()));
-    let shard = server.shard();
-    let read = shard.read(ReadFrom::TrimHorizon, everything()).await;
-    assert!(read.is_err_and(|it| it.is_damage()));
+    let (chunk, intact) = read_damaged_chunk(&server).await;
     let later = take(&server, 3);
     server.world.pass_ms(DAY_MS);
     work(&server).await;

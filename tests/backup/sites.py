@@ -65,8 +65,9 @@ class Site:
 
     def objects(self, folder: str = "") -> list[Path]:
         """Only for a directory."""
-        files = (self.scratch / "bucket" / folder).rglob("*")
-        return sorted(it for it in files if "#" not in it.name and it.is_file())
+        # Unlike `rglob`, it skips a folder that the collector deletes meanwhile.
+        folders = os.walk(self.scratch / "bucket" / folder)
+        return sorted(Path(parent, name) for parent, _, names in folders for name in names)
 
     def discard(self) -> None:
         for server in self.servers:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import time
@@ -10,6 +11,7 @@ import time
 import pytest
 
 from backup.sites import FIRST, STREAM, Site, put, read
+from backup.test_status import metric
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 
@@ -32,7 +34,7 @@ def test_nothing_is_written_to_the_mount_point_of_an_absent_volume(site: Site, m
         site.server.process.send_signal(signal.SIGSTOP)
         unmount(site)
         site.server.process.send_signal(signal.SIGCONT)
-        k.eventually(lambda: "backup failed" in site.server.log(), what="the failure")
+        k.eventually(lambda: re.search("backup failed.*mount its volume", site.server.log()), what="the advice")
         # Unlike an unmount, a rename can interrupt a put, which then leaves a folder.
         for folder in (site.scratch / "bucket").iterdir():
             shutil.rmtree(folder)
@@ -47,7 +49,12 @@ def test_nothing_is_written_to_the_mount_point_of_an_absent_volume(site: Site, m
         # A closed shard is due for a chunk.
         kinesis.split_shard(StreamName=STREAM, ShardToSplit=FIRST, NewStartingHashKey="9")
         k.wait_active(kinesis, STREAM)
-    wait_for_advice(site)
+    if moment == "running":
+        # The status has the cause only when the last point is a minute old.
+        failures = metric(site, "failures_total")
+        k.eventually(lambda: metric(site, "failures_total") > failures + 1, what="a whole round after the put")
+    else:
+        wait_for_advice(site)
     assert site.objects() == []
 
     (site.scratch / "bucket").rename(site.scratch / "mount-point")

@@ -90,6 +90,8 @@ def test_a_damaged_or_missing_object_is_named_and_nothing_is_claimed(site, folde
     early = site.back_up()["time"]
     create(kinesis, "later")
     put(kinesis, b"late")
+    # If the stop interrupted the round with that record, the last round would upload a second tail with it.
+    site.back_up()
     assert site.server.stop() == 0
     victim = site.objects(folder)[-1]
     intact = victim.read_bytes()

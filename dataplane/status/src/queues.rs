@@ -37,9 +37,9 @@ pub(crate) struct MeasuredQueue {
 
 enum Observed {
     Open(Backlog),
-    /// Not open, because its starting position is so far in the future.
+    /// Not open, with the time until its starting position.
     BeginsIn(Duration),
-    /// Not open, although it could have been for so long.
+    /// Not open, with the time since it could have opened.
     Creating(Duration),
     Failed(QueueError),
     TimedOut,

@@ -60,17 +60,20 @@ def dead_letters(server: Process) -> dict:
     server.stop()
     with server:
         begun, empty = time.monotonic(), server.resident_mib()
-        while not (backlog := backlog_of(server, "dead")):
-            if time.monotonic() - begun > SECONDS_MAX:
-                raise RuntimeError(f"the backlog is unknown {SECONDS_MAX} s after a restart")
+        backlog = wait_for_backlog(server, "dead")
         restart = {"seconds": time.monotonic() - begun, "emptyMib": empty, "peakMib": server.peak_mib()}
         return report | {"backlog": backlog, "restart": restart | {"residentMib": server.resident_mib()}}
 
 
-def backlog_of(server: Process, stream: str) -> dict | None:
+def wait_for_backlog(server: Process, stream: str) -> dict:
     command = [os.environ["ANABRANCH_BIN"], "status", stream, "--output", "json", "--endpoint-url", server.endpoint]
-    done = subprocess.run(command, env=client_environment(), capture_output=True, text=True, timeout=SECONDS_MAX, check=False)
-    return json.loads(done.stdout)["Queues"][0].get("Backlog") if done.returncode == 0 else None
+    deadline = time.monotonic() + SECONDS_MAX
+    while True:
+        done = subprocess.run(command, env=client_environment(), capture_output=True, text=True, timeout=SECONDS_MAX, check=False)
+        if done.returncode == 0 and (backlog := json.loads(done.stdout)["Queues"][0].get("Backlog")):
+            return dict(backlog)
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"the backlog is unknown after {SECONDS_MAX} s: {done.stderr or done.stdout}")
 
 
 def by_workers(peer: Peer, seconds: int, scratch: Path) -> dict:

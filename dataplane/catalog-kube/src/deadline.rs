@@ -66,7 +66,7 @@ mod tests {
     const HEAD: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
 
     /// The client of a server that sends `text`, and then hangs.
-    async fn pods(text: &'static str) -> kube::Api<Pod> {
+    async fn pods(text: &'static str, limit: Duration) -> kube::Api<Pod> {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -79,13 +79,13 @@ mod tests {
         });
         let config = kube::Config::new(url.parse().expect("a URL"));
         let client = Client::try_from(config).expect("a client");
-        kube::Api::namespaced(with_deadline(client, LIMIT), "a")
+        kube::Api::namespaced(with_deadline(client, limit), "a")
     }
 
     #[tokio::test]
     async fn a_request_fails_if_the_head_or_the_body_of_its_response_is_late() {
         for text in ["", HEAD] {
-            let pods = pods(text).await;
+            let pods = pods(text, LIMIT).await;
             let result = timeout(LIMIT * 20, pods.get("p")).await.expect("it ends");
             let error = result.expect_err("no pod").to_string();
             let expected = "not responded to GET /api/v1/namespaces/a/pods/p within";
@@ -95,9 +95,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_quiet_watch_outlasts_the_deadline() {
-        let pods = pods(HEAD).await;
+        // The head must arrive within it, also on a busy machine.
+        let limit = Duration::from_secs(5);
+        let pods = pods(HEAD, limit).await;
         let events = pods.watch(&WatchParams::default(), "0").await;
         let mut events = events.expect("a watch").boxed();
-        assert!(timeout(LIMIT * 2, events.next()).await.is_err());
+        assert!(timeout(limit + LIMIT, events.next()).await.is_err());
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::replica_selector_test::{has_read, replicated};
 use crate::replicated_test::TIME_LIMIT;
-use crate::serving_test::{Cluster, appended, connected};
+use crate::serving_test::{Cluster, connected};
 
 #[tokio::test]
 async fn polling_reads_are_redirected_to_the_leader_and_counted_once() {
@@ -20,7 +20,7 @@ async fn polling_reads_are_redirected_to_the_leader_and_counted_once() {
     limits.shard.read_calls_per_sec = Some(1);
     let cluster = connected(3, limits, |_, _| true).await;
     let shard = replicated(&cluster).await;
-    appended(cluster.append(&shard, &["a"], 1).await);
+    cluster.append_with_retries(&shard, "a", 1).await;
     let [leader, follower, _] = &shard.replicas[..] else {
         panic!("three replicas")
     };
@@ -69,7 +69,7 @@ async fn without_a_confirmed_leader_reads_may_be_behind() {
 async fn the_leader_is_observed_and_not_presumed() {
     let cluster = connected(3, Limits::unlimited(), |_, _| true).await;
     let shard = replicated(&cluster).await;
-    appended(cluster.append(&shard, &["a"], 1).await);
+    cluster.append_with_retries(&shard, "a", 1).await;
     let [leader, follower, _] = &shard.replicas[..] else {
         panic!("three replicas")
     };

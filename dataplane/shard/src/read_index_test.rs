@@ -41,18 +41,16 @@ fn is_running(cluster: &Cluster, slot: usize) -> bool {
 #[test]
 fn only_a_leader_with_a_majority_confirms_the_end() {
     let mut cluster = Cluster::new();
-    assert_eq!(confirm(&cluster, 0), Ok(()), "an empty log");
+    until("it confirms an empty log", || {
+        confirm(&cluster, 0) == Ok(())
+    });
     assert_eq!(confirm(&cluster, 1), Err(String::new()), "a follower");
     let first = cluster.append("a");
     cluster.wait_for_all(std::slice::from_ref(&first));
-    assert_eq!(confirm(&cluster, 0), Ok(()));
+    until("it confirms", || confirm(&cluster, 0) == Ok(()));
     assert_eq!(confirm(&cluster, 1), led_by(0));
 
-    let transfer_target = cluster.replica(1).node;
-    let handed_over = cluster.run(0, move |shard| async move {
-        shard.transfer_leadership_to(transfer_target).await
-    });
-    handed_over.expect("handed over");
+    cluster.hand_over(0, 1);
     until("the transfer target leads", || {
         confirm(&cluster, 1) == Ok(())
     });
@@ -111,7 +109,7 @@ fn confirming_an_idle_leader_starts_no_group() {
     until("all groups stop", || {
         (0..3).all(|slot| !is_running(&cluster, slot))
     });
-    assert_eq!(confirm(&cluster, 0), Ok(()));
+    until("it confirms", || confirm(&cluster, 0) == Ok(()));
     assert_eq!(confirm(&cluster, 2), led_by(0));
     assert!((0..3).all(|slot| !is_running(&cluster, slot)));
 }

@@ -282,9 +282,13 @@ async fn a_single_replica_accepts_appends_despite_damage() {
 
 #[test]
 fn an_unrepairable_entry_fails_reads_with_its_index() {
-    let (mut cluster, _) = damaged_at(0, &[(3, Damage::PayloadChanged)]);
+    let (mut cluster, _) = damaged_at(0, &[]);
+    cluster.stop(0);
+    // Before the start, or a message of the leader would cause a repair.
     cluster.kill(1);
     cluster.kill(2);
+    damage(&cluster, 0, 3, Damage::PayloadChanged);
+    cluster.start(0);
     let read = cluster.run(0, |shard| async move {
         shard
             .read(ReadFrom::TrimHorizon, crate::handle_test::everything())

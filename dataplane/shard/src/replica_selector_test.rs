@@ -11,7 +11,7 @@ use anabranch_shard_api::{
 use prometheus::Registry;
 use tokio::time::Instant;
 
-use crate::serving_test::{Cluster, appended, connected};
+use crate::serving_test::{Cluster, connected};
 
 fn pods() -> Vec<PodName> {
     let name = |ordinal| format!("pool-{ordinal}").parse().expect("a pod's name");
@@ -37,7 +37,7 @@ async fn put(cluster: &Cluster, shard: &Shard, numbers: std::ops::Range<u32>) {
     for number in numbers {
         let token = 1_000 + u128::from(number);
         let text = number.to_string();
-        appended(cluster.append(shard, &[&text], token).await);
+        cluster.append_with_retries(shard, &text, token).await;
     }
 }
 

@@ -2,7 +2,7 @@
 //! kill, and a store that survives it.
 
 use std::future::Future;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,6 +19,7 @@ use anabranch_store::entry::{Envelope, KeyRing};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
 use anabranch_store::{Family, LogError, MemoryStore, Order, Store, WriteSet};
 use bytes::Bytes;
+use tokio::net::TcpSocket;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -45,6 +46,8 @@ pub(crate) struct Process {
 pub(crate) struct Cluster {
     pub stores: Vec<Arc<dyn Store>>,
     addresses: Vec<SocketAddr>,
+    /// They keep other tests from taking the port of a slot without a process.
+    _reservations: Vec<TcpSocket>,
     pub processes: Vec<Option<Process>>,
     limits: ShardLimits,
     /// Replica number of the disk in each slot.
@@ -65,6 +68,14 @@ fn new_disk() -> u64 {
     DISK.fetch_add(1, Ordering::Relaxed)
 }
 
+/// It does not listen, so connections are refused, and a listener can share its port.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("set");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("bound");
+    socket
+}
+
 impl Cluster {
     pub(crate) fn new() -> Self {
         Self::bootstrapped_with(REPLICAS, ShardLimits::default())
@@ -81,19 +92,18 @@ impl Cluster {
         initial_members: usize,
         limits: ShardLimits,
     ) -> Self {
-        let listeners = (0..REPLICAS).map(|_| TcpListener::bind("127.0.0.1:0").expect("bound"));
-        let listeners: Vec<_> = listeners.collect();
-        let address = |listener: &TcpListener| listener.local_addr().expect("bound");
+        let reservations: Vec<_> = (0..REPLICAS).map(|_| reserve_port()).collect();
+        let address = |socket: &TcpSocket| socket.local_addr().expect("bound");
         let mut cluster = Self {
             stores,
-            addresses: listeners.iter().map(address).collect(),
+            addresses: reservations.iter().map(address).collect(),
+            _reservations: reservations,
             processes: (0..REPLICAS).map(|_| None).collect(),
             limits,
             disks: (0..REPLICAS).map(|_| new_disk()).collect(),
             initial_members: (0..initial_members).collect(),
             initial_state: INITIAL_STATE,
         };
-        drop(listeners);
         for slot in 0..REPLICAS {
             cluster.start(slot);
         }
@@ -192,6 +202,23 @@ impl Cluster {
                 Ok(false) => {}
                 Err(_) => slot = (slot + 1) % REPLICAS,
             }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+
+    /// Like the operator, repeats a transfer of the leadership that has taken too long.
+    pub(crate) fn hand_over(&self, from: usize, to: usize) {
+        let (target, begun) = (self.disks[to], Instant::now());
+        loop {
+            let handed = self.run(from, move |shard| async move {
+                shard.transfer_leadership_to(target).await
+            });
+            let leads =
+                |shard: Arc<ShardHandle>| async move { shard.group().leadership().is_here() };
+            if handed.is_ok() || self.run(to, leads) {
+                return;
+            }
+            assert!(begun.elapsed() < TIME_LIMIT, "{handed:?}");
             std::thread::sleep(Duration::from_millis(10));
         }
     }
@@ -389,12 +416,7 @@ fn a_rejoining_replica_with_an_old_log_is_not_its_own_majority() {
         .collect();
     let old_log = log_on(&*cluster.stores[0]);
     cluster.change_replicas(&[0, 1]);
-    let transfer_target = cluster.disks[1];
-    cluster
-        .run(0, move |shard| async move {
-            shard.transfer_leadership_to(transfer_target).await
-        })
-        .expect("handed over");
+    cluster.hand_over(0, 1);
     cluster.change_replicas(&[1]);
     // The operator removes the replica, and then lets it join again.
     cluster.initial_members.clear();
@@ -436,12 +458,7 @@ fn a_rejoining_replica_with_an_old_log_is_not_its_own_majority() {
     cluster.wait_for(0, &appended);
     cluster.wait_for(1, &appended);
     // Now it is a voter, and stays one after a restart.
-    let transfer_target = cluster.disks[0];
-    cluster
-        .run(1, move |shard| async move {
-            shard.transfer_leadership_to(transfer_target).await
-        })
-        .expect("handed over");
+    cluster.hand_over(1, 0);
     cluster.change_replicas(&[0]);
     cluster.kill(1);
     cluster.kill(0);
@@ -750,7 +767,8 @@ fn a_leader_that_crashed_does_not_lead_again_without_an_election() {
         }
     }
     (1..REPLICAS).for_each(|slot| cluster.start(slot));
-    cluster.append("b");
+    // The other two are a majority without it.
+    cluster.wait_for(1, &[appended, vec![cluster.append("b")]].concat());
     let mut terms = Vec::new();
     let mut visit = |key: &[u8], value: Bytes| {
         let key = LogKey::decode(key).expect("a log key");
@@ -902,11 +920,7 @@ fn a_single_replica_moves_after_its_leadership() {
         .map(|number| cluster.append(&number.to_string()))
         .collect();
     cluster.change_replicas(&[0, 1]);
-    let transfer_target = cluster.disks[1];
-    let handed = cluster.run(0, move |shard| async move {
-        shard.transfer_leadership_to(transfer_target).await
-    });
-    handed.expect("it was taken");
+    cluster.hand_over(0, 1);
     appended.push(cluster.append("led elsewhere"));
     let refused = cluster.try_append(0, records(&["where it was"]));
     assert!(

@@ -277,6 +277,18 @@ impl Cluster {
             .await
     }
 
+    /// For the set-up of a test: on a busy machine, replication can take longer than one attempt may.
+    pub(crate) async fn append_with_retries(&self, shard: &Shard, text: &str, token: u128) {
+        let deadline = std::time::Instant::now() + crate::replicated_test::TIME_LIMIT;
+        loop {
+            let outcome = self.append(shard, &[text], token).await.outcome;
+            if matches!(outcome, Some(Ok(_))) {
+                return;
+            }
+            assert!(std::time::Instant::now() < deadline, "{outcome:?}");
+        }
+    }
+
     async fn append_keyed(
         &self,
         shard: &Shard,
@@ -623,7 +635,7 @@ async fn a_read_that_fails_on_one_replica_succeeds_on_the_next() {
     let mut shard = Shard::clone(&cluster.shard(0));
     shard.replicas = (0..3).map(pod).collect();
     cluster.create(&shard).await;
-    appended(cluster.append(&shard, &["a"], 1).await);
+    cluster.append_with_retries(&shard, "a", 1).await;
     let target = ShardTarget::of(&cluster.stream, &shard);
     cluster.logs.remove(target, &pod(1)).await.expect("removed");
     let leader = cluster.logs.leader_of(&shard).expect("the shard has pods");

@@ -13,13 +13,13 @@ use tokio::time::sleep;
 use super::TierTarget;
 use super::tier_test::{DOWN, SETTINGS};
 use crate::replica_selector_test::replicated;
-use crate::serving_test::{Cluster, appended, connected};
+use crate::serving_test::{Cluster, connected};
 
 /// The leader has the only record in the bucket.
 async fn tiered() -> (Cluster, Shard, Arc<MemoryBackend>) {
     let cluster = connected(3, Limits::unlimited(), |_, _| true).await;
     let (shard, backend) = (replicated(&cluster).await, MemoryBackend::new());
-    appended(cluster.append(&shard, &["a"], 1).await);
+    cluster.append_with_retries(&shard, "a", 1).await;
     let leader = &cluster.pods[0];
     let tier = leader.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
     let target = TierTarget {

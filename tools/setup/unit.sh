@@ -5,4 +5,6 @@ setup=$(cd "$(dirname "$0")" && pwd)
 # The tests of the wire formats compare them with the newest service model.
 BOTOCORE_KINESIS_MODEL=$("$setup/model.sh")
 export BOTOCORE_KINESIS_MODEL
+# The same cases each time, so that a commit which has passed passes again. The nightly run looks for new ones.
+[ -n "${ANABRANCH_NIGHTLY:-}" ] || export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 exec "$setup/cargo.sh" test --locked --workspace --no-fail-fast ${ONLY:+"$ONLY"}

@@ -132,7 +132,8 @@ async fn a_new_leader_audits_a_long_history_at_once_and_not_after_each_restart()
     server.world.pass_ms(120_000);
     server.settle().await;
     let chunk = take(&server, 20);
-    // Without a review, the volume is like that of a follower.
+    // Without the time of the next audit, the volume is like that of a follower.
+    server.tier().lock().unsaved.clear();
     let server = server.restarted().await;
     server.settle().await;
     assert!(reports(&server, "is missing"));

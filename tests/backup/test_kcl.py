@@ -19,7 +19,8 @@ ROOT = Path(__file__).parents[2]
 
 
 def maven(test: str) -> list[str]:
-    return ["mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "test", f"-Dtest={test}"]
+    """One run at a time: each deletes the temporary files in the project's `target` when it ends."""
+    return ["flock", "pom.xml", "mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "test", f"-Dtest={test}"]
 
 
 def environment(server, *expected: str) -> dict[str, str]:

@@ -36,7 +36,8 @@ def change(installation: Installation, stream: str, template: dict) -> None:
 
 
 def until_reconciled(installation: Installation, stream: str, reason: str) -> str:
-    installation.until(reason, lambda: installation.condition(stream, "Reconciled").get("reason") == reason, 90)
+    # As long as for a whole rollout: on a busy machine, the operator can lose its lease and restart meanwhile.
+    installation.until(reason, lambda: installation.condition(stream, "Reconciled").get("reason") == reason, 240)
     return installation.condition(stream, "Reconciled")["message"]
 
 

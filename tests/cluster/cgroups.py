@@ -10,6 +10,9 @@ ROOT = Path("/sys/fs/cgroup")
 
 #: Where containerd puts containers that no pod has a cgroup for.
 CONTAINERS = "k8s.io"
+#: The CPU weight of all containers together, in the files of cgroup v1 and v2: four times the default. With the default, dozens
+#: of pods get as much as one session beside them, and operators lose their leases while other tests keep the cores busy.
+CONTAINERS_WEIGHT = {"cpu.shares": "4096", "cpu.weight": "400"}
 
 
 def create(state: State, node: Node) -> list[Path]:
@@ -26,7 +29,17 @@ def create(state: State, node: Node) -> list[Path]:
                 if hierarchy.name == "cpuset" and (below / file).exists():
                     (below / file).write_text((hierarchy / file).read_text())
         entered.append(group)
+        _weigh_containers(hierarchy)
     return entered
+
+
+def _weigh_containers(hierarchy: Path) -> None:
+    group = hierarchy / CONTAINERS
+    if _version_2(hierarchy) or (hierarchy / "cpu.shares").exists():
+        group.mkdir(exist_ok=True)
+    for file, weight in CONTAINERS_WEIGHT.items():
+        if (group / file).exists():
+            (group / file).write_text(weight)
 
 
 def remove(state: State, node: Node | None = None) -> None:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+from cluster import reads
+from cluster.provisioner import API_ERRORS, Api
 from harness.waiting import eventually
 
 POLL_SECONDS = 0.5
@@ -26,9 +29,15 @@ def _patience(command: list[str]) -> float:
 
 
 class Kubectl:
-    def __init__(self, program: Path, kubeconfig: Path):
+    def __init__(self, program: Path, kubeconfig: Path, is_own: bool = False):
+        """Only the kubeconfig of a test cluster (`is_own`) is simple enough for reads without kubectl."""
         self.program = program
         self.kubeconfig = kubeconfig
+        self._is_own = is_own
+
+    @functools.cached_property
+    def _api(self) -> Api:
+        return Api(self.kubeconfig)
 
     def __call__(self, *arguments: object, stdin: str | None = None) -> str:
         command = [str(self.program), "--kubeconfig", str(self.kubeconfig), *(str(part) for part in arguments)]
@@ -38,7 +47,13 @@ class Kubectl:
         return done.stdout
 
     def get(self, *arguments: object) -> dict:
-        return json.loads(self("get", *arguments, "--output", "json"))
+        path = reads.path_of([str(part) for part in arguments]) if self._is_own else None
+        if path is None:
+            return json.loads(self("get", *arguments, "--output", "json"))
+        try:
+            return reads.read(self._api, path)
+        except API_ERRORS as error:
+            raise KubectlError(f"GET {path}: {error}") from error
 
     def apply(self, manifest: str, *arguments: object) -> str:
         """Server-side, so that what is applied twice or by two is told apart."""

@@ -98,8 +98,8 @@ class Installation:
 
     def has_shards(self, stream: str, count: int) -> bool:
         """Whether the stream is at rest with so many open shards."""
-        columns = "jsonpath={.status.phase} {.status.shards.open}"
-        return self.kubectl("get", "datastream", stream, "--output", columns) == f"Active {count}"
+        status = self.get("datastream", stream).get("status", {})
+        return status.get("phase") == "Active" and status.get("shards", {}).get("open") == count
 
     def until_rolled_out(self, pool: str, seconds: float = 240) -> None:
         """Until all pods of the pool are ready, with the template that its StatefulSet has now."""

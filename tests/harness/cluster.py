@@ -42,7 +42,7 @@ class Cluster:
         """The one of this run, made by its first worker. Two runs on one machine have two."""
         state = _state_of_run()
         programs = binaries.ensure()
-        cluster = cls(Kubectl(programs / "kubectl", state.kubeconfig), programs, state)
+        cluster = cls(Kubectl(programs / "kubectl", state.kubeconfig, is_own=True), programs, state)
         with locked(binaries.cache() / "cluster.lock"):
             if state.exists:
                 return cluster

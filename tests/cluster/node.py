@@ -124,4 +124,6 @@ def _kubelet(state: State, folder: Path) -> dict:
         # A loss is noticed after 12 s (control_plane.py), so the sign of life comes every 2 s.
         "nodeLeaseDurationSeconds": 8,
         "nodeStatusUpdateFrequency": "4s",
+        # A changed Secret reaches the volumes of a pod within one and a half times this. The default is a minute.
+        "syncFrequency": "10s",
     }

@@ -17,6 +17,8 @@ from pathlib import Path
 from cluster.state import State
 
 DEATH_SECONDS = 20
+#: Kubernetes collects its garbage less often: the tests lack processor time, not memory.
+GO_RUNTIME = {"GOGC": "400", "GOMEMLIMIT": "1500MiB"}
 
 
 def start(state: State, name: str, command: list[str | Path], environment: dict[str, str] | None = None) -> None:
@@ -28,7 +30,7 @@ def start(state: State, name: str, command: list[str | Path], environment: dict[
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
-            env={**os.environ, **(environment or {})},
+            env={**GO_RUNTIME, **os.environ, **(environment or {})},
             start_new_session=True,
         )
     _record(state, name).write_text(json.dumps({"pid": process.pid, "began": _began(process.pid)}))

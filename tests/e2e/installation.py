@@ -188,6 +188,11 @@ def install(cluster: Cluster, namespace: str, *more: str) -> Installation:
     """As a user does it: the image, then the chart, with more arguments of Helm's."""
     cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
     make_namespace(cluster, namespace)
+    return release_with_kinds(cluster, namespace, *more)
+
+
+def release_with_kinds(cluster: Cluster, namespace: str, *more: str) -> Installation:
+    """A release that may be the first of the cluster."""
     # The first installation defines the kinds. Helm would not wait for those of another one.
     with cluster.once("kinds") as is_first:
         if is_first:

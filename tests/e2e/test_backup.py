@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from e2e.installation import CHART, Installation, make_namespace, release
+from e2e.installation import CHART, Installation, make_namespace, release_with_kinds
 from e2e.test_key_rotation import run
 from e2e.test_queues import acknowledge, ready_arn, receive
 from e2e.test_workload_identity import blocks
@@ -79,8 +79,7 @@ class Site:
         return f"--values={self.folder}/values.json"
 
     def install(self, namespace: str, *arguments: str) -> Installation:
-        with self.cluster.once("kinds"):
-            return release(self.cluster, namespace, "--set=gateway.replicas=1", *arguments)
+        return release_with_kinds(self.cluster, namespace, "--set=gateway.replicas=1", *arguments)
 
     def anabranch(self, *arguments: str | Path) -> str:
         done = subprocess.run(

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import CHART, Installation, Load, make_namespace, release
+from e2e.installation import CHART, Installation, Load, make_namespace, release_with_kinds
 from e2e.test_workload_identity import assume, blocks, create_role, endpoints, put_at_every_gateway
 from harness import kinesis as k
 from harness.server import binary
@@ -68,10 +68,8 @@ def with_key_file(cluster, tmp_path) -> Iterator[Installation]:
     installation.kubectl("label", "secret", "load", "anabranch.dev/credentials=true")
     (tmp_path / "encryption-keys.yaml").write_text(f"default: {OLD}")
     run(installation, blocks(PAGE, "console")[0], tmp_path)
-    with cluster.once("kinds"):
-        installation.helm = release(
-            cluster, "key-rotation", "--set=encryption.keysSecretName=record-keys,pool.minReplicas=3"
-        ).helm
+    values = "--set=encryption.keysSecretName=record-keys,pool.minReplicas=3"
+    installation.helm = release_with_kinds(cluster, "key-rotation", values).helm
     yield installation
     installation.kubectl("delete", "namespace", "key-rotation", "--wait=false")
 

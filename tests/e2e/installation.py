@@ -34,6 +34,7 @@ class Installation:
     namespace: str
     helm: list[str]
     _objects: list[str] = field(default_factory=list)
+    _pools: list[str] = field(default_factory=list)
 
     def kubectl(self, *arguments: object, **options: object) -> str:
         return self.cluster.kubectl(*arguments, "--namespace", self.namespace, **options)
@@ -55,6 +56,12 @@ class Installation:
         """For a later story."""
         self._objects.remove(f"datastream/{name}")
 
+    def pool(self, name: str, spec: dict) -> None:
+        """A pool that the operator knows, until a story ends after which no stream uses it."""
+        self._pools.append(name)
+        self.apply("ShardPool", name, spec)
+        self.until("the pool is known", lambda: self.get("shardpool", name).get("status"))
+
     def pipe(self, name: str, spec: dict) -> None:
         """A pipe, until the story ends."""
         self._objects.append(f"pipe/{name}")
@@ -65,6 +72,10 @@ class Installation:
         if self._objects:
             self.kubectl("delete", "--wait=false", "--ignore-not-found", *dict.fromkeys(self._objects))
             self._objects.clear()
+        for name in self._pools.copy():
+            if not self.get("shardpool", name)["status"].get("streams"):
+                self.kubectl("delete", "--wait=false", "shardpool", name)
+                self._pools.remove(name)
 
     def run_helm(self, command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         """On the release, until it is done."""

@@ -322,8 +322,7 @@ def test_a_prometheus_behind_tls_and_a_password_is_asked(measured: Installation,
 @pytest.mark.nightly
 def test_two_streams_on_a_full_pool_share_what_room_there_is_and_say_so(measured: Installation) -> None:
     """Ten places; each stream wants eight times what it has."""
-    measured.apply("ShardPool", "narrow", {"replicas": 1, "shardsPerPod": 10, "storage": {"size": "1Gi"}})
-    measured.until("the pool is known", lambda: measured.get("shardpool", "narrow").get("status"))
+    measured.pool("narrow", {"replicas": 1, "shardsPerPod": 10, "storage": {"size": "1Gi"}})
     names = ("one", "other")
     for name in names:
         measured.stream(name, 1, shardLimits=LIMITS, pool="narrow", autoscaling={"minShards": 1, "maxShards": 64})

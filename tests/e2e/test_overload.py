@@ -14,27 +14,27 @@ from harness.traffic import THROTTLED, spread
 def test_a_pool_grows_for_an_overloaded_pod(installation: Installation) -> None:
     """A pod of 160 MiB has room for 8 MiB of appends. A call has more, but only a third of what its 16 shards take."""
     pool = {"minReplicas": 1, "maxReplicas": 3, "storage": {"size": "2Gi"}, "resources": {"limits": {"memory": "160Mi"}}}
-    installation.apply("ShardPool", "small", pool)
-    installation.stream("heavy", 16, pool="small", autoscaling={"minShards": 16, "maxShards": 64})
+    installation.pool("tight", pool)
+    installation.stream("bulky", 16, pool="tight", autoscaling={"minShards": 16, "maxShards": 64})
     kinesis, keys = installation.kinesis(), spread()
     records = [{**keys(it), "PartitionKey": str(it), "Data": bytes(20_000)} for it in range(490)]
     holds = set()
 
     def errors() -> set[str]:
         time.sleep(2)
-        holds.add(installation.get("datastream", "heavy")["status"].get("autoscaling", {}).get("holding", ""))
+        holds.add(installation.get("datastream", "bulky")["status"].get("autoscaling", {}).get("holding", ""))
         return {
-            it["ErrorCode"] for it in kinesis.put_records(StreamName="heavy", Records=records)["Records"] if "ErrorCode" in it
+            it["ErrorCode"] for it in kinesis.put_records(StreamName="bulky", Records=records)["Records"] if "ErrorCode" in it
         }
 
     def pods() -> int:
-        return installation.get("shardpool", "small")["status"]["pods"]
+        return installation.get("shardpool", "tight")["status"]["pods"]
 
     installation.until("the pod throttles", lambda: errors() == {THROTTLED})
     installation.until("the pool grows", lambda: errors() <= {THROTTLED} and pods() == 2, 120)
-    assert any(it.startswith("pod small-shards-0 is overloaded, not the shards") for it in holds), holds
+    assert any(it.startswith("pod tight-shards-0 is overloaded, not the shards") for it in holds), holds
     installation.until("replicas have moved, and nothing is throttled", lambda: not errors() and not errors(), 150)
     events = [it["message"] for it in installation.get("events")["items"] if it["reason"] == "PodsOverloaded"]
-    assert len(events) == 1 and events[0].endswith("(small-shards-0): growing from 1 to 2 pods")
-    assert installation.has_shards("heavy", 16) and pods() == 2
-    assert installation.get("pod", "small-shards-0")["status"]["containerStatuses"][0]["restartCount"] == 0
+    assert len(events) == 1 and events[0].endswith("(tight-shards-0): growing from 1 to 2 pods")
+    assert installation.has_shards("bulky", 16) and pods() == 2
+    assert installation.get("pod", "tight-shards-0")["status"]["containerStatuses"][0]["restartCount"] == 0

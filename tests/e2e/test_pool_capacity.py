@@ -28,7 +28,7 @@ def shards(installation: Installation) -> list[dict]:
 def test_a_full_pool_reshards_and_drains_its_closed_shards(installation: Installation) -> None:
     """Four pods with twelve places each hold 16 shards with three replicas."""
     pool = {"shardsPerPod": 12, "storage": {"size": "1Gi"}}
-    installation.apply("ShardPool", "crowded", {"replicas": 4, **pool})
+    installation.pool("crowded", {"replicas": 4, **pool})
     installation.until(
         "the pool is ready", lambda: installation.get("shardpool", "crowded").get("status", {}).get("readyPods") == 4, 120
     )

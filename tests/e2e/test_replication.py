@@ -162,8 +162,7 @@ def is_there(installation: Installation, pod: str) -> bool:
 @pytest.mark.nightly
 def test_a_new_pod_takes_its_share_and_scaling_in_moves_the_data_first(installation: Installation) -> None:
     """One copy of each shard: were a pod to go before what is on it is elsewhere, that would be lost."""
-    installation.apply("ShardPool", "moving", {"replicas": 1, "storage": {"size": "1Gi"}})
-    installation.until("the pool is known", lambda: installation.get("shardpool", "moving").get("status"))
+    installation.pool("moving", {"replicas": 1, "storage": {"size": "1Gi"}})
     installation.stream("moved", 4, pool="moving")
     first, second = "moving-shards-0", "moving-shards-1"
     with Load(installation, "moved") as load:
@@ -203,8 +202,7 @@ def test_three_copies_lie_in_three_zones_wherever_the_pods_are(installation: Ins
 
 @pytest.mark.nightly
 def test_pods_share_what_is_put_and_not_only_the_number_of_shards(installation: Installation) -> None:
-    installation.apply("ShardPool", "weighed", {"replicas": 2, "storage": {"size": "1Gi"}})
-    installation.until("the pool is known", lambda: installation.get("shardpool", "weighed").get("status"))
+    installation.pool("weighed", {"replicas": 2, "storage": {"size": "1Gi"}})
     unlimited = {"readBytesPerSecond": "Unlimited", "readCallsPerSecond": "Unlimited"}
     installation.stream("heavy", 4, pool="weighed", shardLimits=unlimited)
     shards = installation.get("shards", "--selector", "anabranch.dev/stream=heavy")["items"]

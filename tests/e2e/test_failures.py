@@ -69,10 +69,7 @@ def test_of_two_operators_one_works_and_the_other_takes_over(installation: Insta
         installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=1")
 
 
-@pytest.mark.parametrize(
-    "component",
-    [pytest.param("operator", marks=pytest.mark.nightly), "gateway", pytest.param("shard", marks=pytest.mark.nightly)],
-)
+@pytest.mark.parametrize("component", ["operator", "gateway", "shard"])
 @pytest.mark.nightly
 def test_a_reshard_survives_the_loss_of_a_process_whenever_it_comes(installation: Installation, component: str) -> None:
     """At other moments of each reshard: from before it is accepted to when its children take over."""

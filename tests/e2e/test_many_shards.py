@@ -56,21 +56,23 @@ def put_batches(load: Load, stop: threading.Event) -> None:
             load.acknowledged.setdefault(record["PartitionKey"], []).append((int(result["SequenceNumber"]), record["Data"]))
 
 
-def test_a_stream_is_created_with_800_shards(installation: Installation, pool: str) -> None:
-    create(installation, pool, 800)
+def put_to_each_shard(installation: Installation) -> set[str]:
+    """Returns the shards that took a record."""
     kinesis = installation.kinesis()
-    starts = [it["HashKeyRange"]["StartingHashKey"] for it in kinesis.list_shards(StreamName="many")["Shards"]]
+    shards = kinesis.list_shards(StreamName="many", ShardFilter={"Type": "AT_LATEST"})["Shards"]
+    starts = [it["HashKeyRange"]["StartingHashKey"] for it in shards]
     written = set()
     for first in range(0, len(starts), 100):
         records = [{"PartitionKey": "k", "ExplicitHashKey": key, "Data": "x"} for key in starts[first : first + 100]]
         answer = kinesis.put_records(StreamName="many", Records=records)
         assert answer["FailedRecordCount"] == 0, answer["Records"]
         written |= {it["ShardId"] for it in answer["Records"]}
-    assert len(written) == 800
+    return written
 
 
 def test_400_shards_become_800_without_a_failed_put(installation: Installation, pool: str) -> None:
     create(installation, pool, 400)
+    assert len(put_to_each_shard(installation)) == 400
     load, stop = Load(installation, "many"), threading.Event()
     with ThreadPoolExecutor(1) as threads:
         producer = threads.submit(put_batches, load, stop)
@@ -85,4 +87,5 @@ def test_400_shards_become_800_without_a_failed_put(installation: Installation, 
             stop.set()
         producer.result()
     print(f"the slowest put took {load.slowest_seconds:.2f} s")
+    assert len(put_to_each_shard(installation)) == 800
     load.check()

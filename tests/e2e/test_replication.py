@@ -53,17 +53,6 @@ def test_three_copies_lie_on_three_pods(installation: Installation) -> None:
 
 
 @pytest.mark.nightly
-def test_three_copies_survive_the_loss_of_each_pod_under_load(installation: Installation) -> None:
-    installation.stream("thrice", 3, **THREE)
-    with Load(installation, "thrice") as load:
-        for ordinal in range(3):
-            kill(installation, f"thrice-shards-{ordinal}")
-            time.sleep(2)
-    load.check()
-    print(f"the slowest put took {load.slowest_seconds:.2f} s")
-
-
-@pytest.mark.nightly
 def test_a_pod_that_dies_without_a_word_is_replaced_within_seconds(installation: Installation) -> None:
     installation.stream("sudden", 3, **THREE)
     if process_of("sudden-shards-0") is None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
 
 import pytest
 from botocore.exceptions import ClientError
@@ -161,18 +160,6 @@ def test_a_reshard_is_asked_for_by_object_and_by_api(installation: Installation)
     assert len(kinesis.list_shards(StreamName="resharded")["Shards"]) == 4
 
 
-@pytest.mark.nightly
-def test_survives_the_loss_of_a_shard_pod_under_load(installation: Installation) -> None:
-    installation.stream("killed", 3)
-    with Load(installation, "killed") as load:
-        for _ in range(2):
-            installation.kubectl("delete", "pod", "killed-shards-0", "--grace-period=0", "--force")
-            time.sleep(1)
-            installation.kubectl("wait", "--for=condition=Ready", "--timeout=60s", "pod/killed-shards-0")
-            time.sleep(2)
-    load.check()
-
-
 @pytest.mark.exclusive
 def test_puts_and_gets_go_on_without_operator_and_api_server(installation: Installation) -> None:
     assert installation.cluster.state.exists
@@ -204,19 +191,6 @@ def answer_to_nobody(kinesis) -> str:
     with pytest.raises(ClientError) as refused:
         kinesis.put_record(StreamName="nobody", PartitionKey="k", Data=b"x")
     return refused.value.response["Error"]["Code"]
-
-
-@pytest.mark.nightly
-def test_survives_operator_restarts_during_a_reshard(installation: Installation) -> None:
-    installation.stream("restarted", 2)
-    with Load(installation, "restarted") as load:
-        installation.kubectl("scale", "datastream/restarted", "--replicas=6")
-        for _ in range(3):
-            pods = ("--selector", "app.kubernetes.io/component=operator", "--grace-period=0", "--force")
-            installation.kubectl("delete", "pod", *pods)
-            time.sleep(1)
-        installation.until("6 shards", lambda: installation.has_shards("restarted", 6), 120)
-    load.check()
 
 
 @pytest.mark.parametrize(

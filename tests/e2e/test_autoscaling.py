@@ -144,14 +144,15 @@ def test_the_kcl_follows_a_step(measured: Installation, tmp_path: Path) -> None:
             until_measured(measured, "read")
             began = time.monotonic()
             producer.rate *= 10
-            measured.until("90 s have passed", lambda: note_arrivals() and time.monotonic() > began + 90, 120)
+            measured.until("shards are split", lambda: note_arrivals() and open_shards(measured, "read") >= 5, 120)
+            is_calm = lambda: note_arrivals() and producer.seconds_without_throttling(began) > 20  # noqa: E731
+            measured.until("nothing was throttled for 20 s", is_calm, 180)
         records = [it for it in producer.acknowledged.values() if it.at > began]
         has_all = lambda: note_arrivals() and all(it.sequence_number in arrivals for it in records)  # noqa: E731
         measured.until("the KCL has every record", has_all, 180)
     delay = max(arrivals[it.sequence_number] - it.at for it in records)
     print(f"step ×10: {producer.throttled_at - began:.1f} s to the last throttled put, the KCL at most {delay:.1f} s late")
     print(*(it["spec"]["reason"] for it in reshards(measured, "read")), sep="\n")
-    assert open_shards(measured, "read") >= 5
 
 
 def test_a_full_pool_grows_for_a_window_and_an_invalid_window_is_reported(installation: Installation) -> None:

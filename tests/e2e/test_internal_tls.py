@@ -13,7 +13,6 @@ import pytest
 
 from e2e.installation import Installation, Load, make_namespace, release
 from harness.cluster import Cluster
-from harness.nightly import NIGHTLY
 
 SECRET = "between-pods"
 NAME = "shard.anabranch"
@@ -156,13 +155,11 @@ def test_pods_prove_themselves_from_one_upgrade_to_the_next_under_load(plain: In
         assert connections(address)["plain"] == 0
 
         assert int(serial_of(first, address), 16) == int(serial_in(authority), 16)
-        # The kubelet brings new files within a minute or two: too long for each commit.
-        if NIGHTLY:
-            second = authority.sign()
-            keep_secret(installation, authority)
-            renewed = int(serial_in(authority), 16)
-            installation.until("the new certificate is shown", lambda: int(serial_of(second, address), 16) == renewed, 180)
-            assert address_of(installation, pod) == address, "a process takes new files without a restart"
+        second = authority.sign()
+        keep_secret(installation, authority)
+        renewed = int(serial_in(authority), 16)
+        installation.until("the new certificate is shown", lambda: int(serial_of(second, address), 16) == renewed, 180)
+        assert address_of(installation, pod) == address, "a process takes new files without a restart"
 
         change_to(installation, SECRET, "Permissive")
         change_to(installation, "", "Strict")

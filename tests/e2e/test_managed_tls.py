@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import os
 import ssl
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,8 +18,8 @@ pytestmark = pytest.mark.timeout(900)
 SECRET = "anabranch-internal-tls"
 SMALL = "worker.replicas=0,crds.upgrade=false"
 POD = "shared-shards-0"
-#: The kubelet updates a volume within 90 seconds.
-STEP_SECONDS = 100
+#: A kubelet updates a volume within 90 seconds, and that of the test cluster within 15. A pod reads it within 5 more.
+STEP_SECONDS = 100 if os.environ.get("KUBECONFIG") else 30
 
 
 @pytest.fixture

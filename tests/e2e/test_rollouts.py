@@ -116,7 +116,6 @@ def test_no_second_pod_stops_while_one_has_no_node(installation: Installation) -
 
 
 @pytest.mark.nightly
-@pytest.mark.exclusive
 def test_without_an_operator_a_drain_waits_for_an_emptied_pod(installation: Installation) -> None:
     installation.stream("unattended", 2, **THREE)
     with Load(installation, "unattended") as load:

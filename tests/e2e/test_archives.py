@@ -17,6 +17,7 @@ from e2e.test_recovery import lose_objects, objects, patch_status, put_more, sha
 from e2e.test_storage import put
 from harness import kinesis as k
 from harness.cluster import Cluster
+from harness.waiting import eventually
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1200)]
 
@@ -105,13 +106,14 @@ def test_closed_shards_live_without_replicas(site: Site) -> None:  # noqa: F811
     assert (len(records), len(children)) == (20, 3)
 
     # No call fails, and no condition changes, while the replicas go.
-    logs, deadline = sum(len(before[name]) * factor for name, factor in FACTORS.items()), time.monotonic() + 280
+    logs = sum(len(before[name]) * factor for name, factor in FACTORS.items())
     healthy = {name: cluster.condition(name, "Degraded") for name in FACTORS}
-    while deleted_logs(cluster) < logs:
-        assert time.monotonic() < deadline, f"{deleted_logs(cluster)} of {logs} logs are deleted"
-        for name in FACTORS:
-            assert len(texts(kinesis, name)) == 40
-        time.sleep(1)
+
+    def read_and_count_logs() -> bool:
+        assert [len(texts(kinesis, name)) for name in FACTORS] == [40, 40]
+        return deleted_logs(cluster) >= logs
+
+    eventually(read_and_count_logs, seconds=280, what=f"{logs} deleted logs", pause=1, details=lambda: deleted_logs(cluster))
     assert read_to_end(kinesis, early) == (records, children)
     check_positions(kinesis, "three", records, children)
     for name in FACTORS:
@@ -161,6 +163,7 @@ def test_closed_shards_live_without_replicas(site: Site) -> None:  # noqa: F811
     cluster.until("the status names it", lambda: "Records cannot be read" in status(cluster, "one"))
     long_ago = (datetime.now(UTC) - timedelta(days=2)).strftime("%Y-%m-%dT%H:%M:%SZ")
     patch_status(cluster, "shard/three-0", {"closedAt": long_ago})
+    # Longer than a round of the operator, in which nothing may happen.
     time.sleep(20)
     assert read_to_end(kinesis, k.iterator(kinesis, "three"))[0] == records
     expired = {"spec": {"archive": {"lastArrival": long_ago}}}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import queue
 import threading
-import time
 
 from demo.aws import kinesis
 from demo.consumer import Inspector, Lineage, first_shards
+from harness.waiting import eventually
 
 CONNECTIONS = 64
 # How long nothing may come after the last record before the consumer believes that nothing comes twice.
@@ -49,8 +49,10 @@ def subscribe(endpoint: str, stream: str, inspector: Inspector) -> None:
 def register(client, stream_arn: str) -> str:
     """Register the consumer and wait until it is active."""
     arn = client.register_stream_consumer(StreamARN=stream_arn, ConsumerName="demo")["Consumer"]["ConsumerARN"]
-    while client.describe_stream_consumer(ConsumerARN=arn)["ConsumerDescription"]["ConsumerStatus"] != "ACTIVE":
-        time.sleep(0.05)
+    eventually(
+        lambda: client.describe_stream_consumer(ConsumerARN=arn)["ConsumerDescription"]["ConsumerStatus"] == "ACTIVE",
+        what="an active consumer",
+    )
     return arn
 
 

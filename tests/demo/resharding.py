@@ -5,11 +5,14 @@
 
 from __future__ import annotations
 
+import functools
+import math
 import time
 from dataclasses import dataclass
 
 from demo.aws import kinesis
 from demo.board import Board
+from harness.waiting import eventually
 
 SHARDS_AT_FIRST = 4
 # (share of the records that are put when it begins, shards afterwards)
@@ -46,13 +49,17 @@ def open_ranges(client, stream: str) -> list[tuple[int, int]]:
 
 def reshard(endpoint: str, stream: str, records: int, board: Board) -> None:
     client, before = kinesis(endpoint), SHARDS_AT_FIRST
+    # The demo ends this process at its own deadline.
+    wait = functools.partial(eventually, seconds=math.inf, pause=0.01)
+
+    def is_active() -> bool:
+        return client.describe_stream_summary(StreamName=stream)["StreamDescriptionSummary"]["StreamStatus"] == "ACTIVE"
+
     for share, after in PLAN:
-        while board.put < share * records:
-            time.sleep(0.01)
+        wait(lambda share=share: board.put >= share * records, what=f"{share:.0%} of the records")
         began, put = time.monotonic(), board.put
         client.update_shard_count(StreamName=stream, TargetShardCount=after, ScalingType="UNIFORM_SCALING")
-        while client.describe_stream_summary(StreamName=stream)["StreamDescriptionSummary"]["StreamStatus"] != "ACTIVE":
-            time.sleep(0.01)
+        wait(is_active, what="the end of the reshard")
         seconds = time.monotonic() - began
         ranges = open_ranges(client, stream)
         if len(ranges) != after:

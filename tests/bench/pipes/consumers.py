@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from pipes.programs import PipeProcess, peak_mib
@@ -38,11 +37,17 @@ def processor_seconds(pid: int) -> float:
 
 
 def wait_for(target, count: int, process: subprocess.Popen, log: Path) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while (stored := target.stored()) < count:
-        if process.poll() is not None or time.monotonic() > deadline:
-            raise RuntimeError(f"{stored} of {count} records are there:\n{log.read_text()[-4000:]}")
-        time.sleep(0.2)
+    def progress() -> str:
+        return f"{target.stored()} of {count} records are there:\n{log.read_text()[-4000:]}"
+
+    def has_all() -> bool:
+        if target.stored() >= count:
+            return True
+        if process.poll() is not None:
+            raise RuntimeError(progress())
+        return False
+
+    eventually(has_all, seconds=TIMEOUT, what="all records", pause=0.2, details=progress)
 
 
 def start_pipe(server: Server, stream: str, target, scratch: Path, copies: int = 1) -> PipeProcess:

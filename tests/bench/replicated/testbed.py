@@ -98,7 +98,6 @@ class Testbed:
         self.installation.kubectl("delete", "datastream", "--wait=false", "--ignore-not-found", *names)
 
         def are_gone() -> bool:
-            time.sleep(1)
             return not set(names) & set(self.streams()) and not any(self.pods(name) for name in names)
 
         self.installation.until(f"{', '.join(names)} and their pods are gone", are_gone, seconds)

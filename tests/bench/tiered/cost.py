@@ -80,10 +80,13 @@ def of_rounds(shards: int) -> dict[str, float]:
         create(server, shards)
         flags = ("--shards", shards, "--record-size=100", "--rate", max(shards // 2, 10), "--until-eof", "--duration=1h")
         with subprocess.Popen(generator(server, "put-records", *flags), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL):
-            deadline = time.monotonic() + 900
-            while len(rounds := steady(rounds_of(bed), shards)) < ROUNDS:
-                assert time.monotonic() < deadline, f"no steady state: rounds of {[len(it) for it in rounds_of(bed)]} requests"
-                time.sleep(2)
+            rounds = k.eventually(
+                lambda: found if len(found := steady(rounds_of(bed), shards)) >= ROUNDS else None,
+                seconds=900,
+                what="a steady state",
+                pause=2,
+                details=lambda: f"rounds of {[len(it) for it in rounds_of(bed)]} requests",
+            )
     counts = Counter(it.kind for requests in rounds[:ROUNDS] for it in requests if not is_of_check(it))
     return {kind: counts[kind] / ROUNDS * DAY / INTERVAL for kind in PRICES}
 

@@ -93,9 +93,10 @@ def on_a_server(minio: Minio, folder: Path, closed: int) -> Iterator[Row]:
         clock.set("+0")
         verified = 'operation="get"'
         k.eventually(
-            lambda: time.sleep(2) or metric(server, "bucket_requests_total", f"{{{verified}}}") >= closed,
+            lambda: metric(server, "bucket_requests_total", f"{{{verified}}}") >= closed,
             seconds=1_800,
             what="the trim",
+            pause=2,
         )
         server.env = minio.env()
         yield from restarted(f"{closed:,} closed shards", server)
@@ -138,7 +139,7 @@ def in_a_cluster(site: Site) -> Iterator[Row]:
     yield "Cluster: of that, until all `Shard` objects exist", f"{written:.0f} s", ""
     cluster.kubectl("wait", "--for=condition=BackupCurrent", "--timeout=600s", f"datastream/{STREAM}")
     assert [it["Data"] for it in k.read_all(kinesis, STREAM, "shardId-000000000000")] == [b"x"]
-    k.eventually(lambda: time.sleep(REST_SECONDS) or have_statuses(cluster), seconds=3_600, what="the statuses of closed shards")
+    k.eventually(lambda: have_statuses(cluster), seconds=3_600, what="the statuses of closed shards", pause=REST_SECONDS)
     yield from at_rest("Cluster", processes())
     yield list_shards("Cluster", kinesis)
 

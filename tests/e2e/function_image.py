@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-import subprocess
 import sys
 import sysconfig
 from importlib.metadata import distribution
@@ -67,15 +65,14 @@ def slow(event, context):
 """
 
 
-def system_libraries(packages: tuple[str, ...]) -> list[File]:
-    """What the packages need of Debian. `ldd` does not find all libraries that a wheel brings itself."""
-    paths = [str(path.locate()) for package in packages for path in distribution(package).files or [] if ".so" in path.suffixes]
-    listed = subprocess.run(["ldd", *paths], capture_output=True, text=True).stdout
-    return [File(path, Path(path), mode=0o755) for path in set(re.findall(r"=> ((?:/usr)?/lib\S+)", listed))]
+def files_of(packages: tuple[str, ...]) -> list[File]:
+    paths = [path for package in packages for path in distribution(package).files or []]
+    wanted = [path for path in paths if not {"..", "__pycache__", "tests"} & set(path.parts)]
+    return [File(f"/var/runtime/{path}", Path(path.locate())) for path in wanted]
 
 
 def build(target: Path, name: str = NAME, task: dict[str, bytes] | None = None, packages: tuple[str, ...] = ()) -> None:
-    """`task` has the files of the function, and `packages` are what it imports."""
+    """`task` has the files of the function, and `packages` are the pure Python packages that it imports."""
     python = Path(sys.executable).resolve()
     library = Path(sysconfig.get_paths()["stdlib"])
     extensions = [path for path in (library / "lib-dynload").glob("*.so") if "tkinter" not in path.name]
@@ -83,19 +80,12 @@ def build(target: Path, name: str = NAME, task: dict[str, bytes] | None = None, 
     skipped = {"test", "idlelib", "tkinter", "__pycache__", "dist-packages"}
     files = {file.path: file for file in debian.libraries(python, *extensions)}
     files |= {file.path: file for file in debian.tree(library) if not skipped & set(Path(file.path).parts)}
-    files |= {file.path: file for file in system_libraries(packages)}
-    for package in (*PACKAGES, *packages):
-        for path in distribution(package).files or []:
-            if not {"..", "__pycache__", "tests"} & set(path.parts):
-                files[f"/var/runtime/{path}"] = File(f"/var/runtime/{path}", Path(path.locate()))
-    own = [
-        File("/usr/bin/python3", python, mode=0o755),
-        *(File(f"/var/task/{file}", content) for file, content in (task or {"app.py": HANDLER}).items()),
-        File("/tmp", mode=0o1777),
-    ]
+    runtime = [*files.values(), *files_of(PACKAGES), File("/usr/bin/python3", python, mode=0o755), File("/tmp", mode=0o1777)]
+    own = [File(f"/var/task/{file}", content) for file, content in (task or {"app.py": HANDLER}).items()]
     image = Image(
         name=name,
-        layers=[Layer([*files.values(), *own])],
+        # A node unpacks the first layer once for all functions.
+        layers=[Layer(runtime), Layer([*files_of(packages), *own])],
         entrypoint=["/usr/bin/python3", "-m", "awslambdaric"],
         user="0:0",
         environment=["PYTHONPATH=/var/runtime:/var/task", "LAMBDA_TASK_ROOT=/var/task", f"PYTHONHOME={library.parent.parent}"],

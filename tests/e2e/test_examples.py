@@ -18,10 +18,7 @@ from e2e.installation import Installation
 from examples import results
 from examples.application import EXAMPLES, manifests_of
 
-PACKAGES = {
-    "cards": ("scikit-learn", "numpy", "scipy", "joblib", "cloudpickle", "threadpoolctl"),
-    "sentiment": ("vaderSentiment",),
-}
+PACKAGES = {"sentiment": ("vaderSentiment",)}
 
 
 def copy(source: socket.socket, target: socket.socket) -> None:
@@ -70,8 +67,17 @@ def on_the_cluster(installation: Installation, name: str, replacements: dict[str
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("name", ["sentiment", "clicks", "weather", "cards", "logs"])
+def test_the_cluster_accepts_the_manifests_of_all_examples(installation: Installation) -> None:
+    files = sorted(EXAMPLES.glob("*/manifests.yaml"))
+    assert files
+    for file in files:
+        assert "pipe.anabranch.dev/" in installation.kubectl("apply", "--dry-run=server", "--filename", file)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", ["sentiment", "weather"])
 def test_an_example_has_the_same_result_on_the_cluster(installation: Installation, name: str) -> None:
+    """The other examples differ from the first only in their handler and target, which `tests/examples` runs."""
     example = importlib.import_module(f"examples.{name}")
     _, rows = example.run(functools.partial(on_the_cluster, installation))
     getattr(results, f"check_{name}")(rows)

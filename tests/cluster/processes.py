@@ -18,7 +18,7 @@ from cluster.state import State
 
 DEATH_SECONDS = 20
 #: Kubernetes collects its garbage less often: the tests lack processor time, not memory.
-GO_RUNTIME = {"GOGC": "400", "GOMEMLIMIT": "1500MiB"}
+GO_RUNTIME = {"GOGC": "200"}
 
 
 def start(state: State, name: str, command: list[str | Path], environment: dict[str, str] | None = None) -> None:

@@ -21,6 +21,8 @@ from image import anabranch as image
 CHART = image.ROOT / "charts" / "anabranch"
 #: An operator that leads looks at every disk within this time.
 OPERATOR_LOOK_SECONDS = 10
+#: Between the puts of a producer. Four of them meet every fault, and leave processor time to the stories beside them.
+PUT_PAUSE_SECONDS = 0.05
 
 
 def target_dir() -> Path:
@@ -275,7 +277,7 @@ class Load:
                 self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
             self.acknowledged.setdefault(key, []).append((int(answer["SequenceNumber"]), data))
             count += 1
-            time.sleep(0.01)
+            time.sleep(PUT_PAUSE_SECONDS)
 
     def check(self) -> None:
         """No put failed, and every acknowledged record is there, under its number and in its order. One that an SDK repeated

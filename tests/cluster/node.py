@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import subprocess
 from pathlib import Path
 
 from cluster import certificates, cgroups, images, network, processes
@@ -59,7 +60,7 @@ def _configure(state: State, binaries: Path, node: Node) -> Path:
     (state.disk(node) / "var").mkdir(parents=True, exist_ok=True)
     (folder / "cni" / "10-pods.conflist").write_text(json.dumps(_pod_network(state, node), indent=2))
     (folder / "containerd.toml").write_text(_containerd(folder, binaries))
-    (folder / "kubelet.json").write_text(json.dumps(_kubelet(state, folder), indent=2))
+    (folder / "kubelet.json").write_text(json.dumps(_kubelet(state, folder) | _workarounds(binaries), indent=2))
     # Names outside of the cluster are looked up nowhere: tests need the network that they bring along and no other.
     (folder / "resolv.conf").write_text("")
     shutil.copy(certificates.kubeconfig(state, f"system:node:{node.name}"), folder / "kubeconfig")
@@ -94,6 +95,12 @@ runtime_type = 'io.containerd.runc.v2'
 [plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc.options]
 SystemdCgroup = false
 """
+
+
+def _workarounds(binaries: Path) -> dict:
+    """Without cgroups for pods, the kubelet of 1.34 can panic in `doPodResizeAction`. Later ones cannot turn resizing off."""
+    version = subprocess.run([binaries / "kubelet", "--version"], check=True, capture_output=True, text=True).stdout
+    return {"featureGates": {"InPlacePodVerticalScaling": False}} if " v1.34." in version else {}
 
 
 def _kubelet(state: State, folder: Path) -> dict:

@@ -70,6 +70,7 @@ PACKAGED = ("Cargo.toml", "Cargo.lock", "crds", "dataplane", "operator", "charts
 GENERATED = (*PACKAGED, "docs/reference", "tests/bench", "tests/boundaries", "tools/reference")
 #: The pages whose examples are tests, and what runs them.
 MANUAL = ("SECURITY.md", "docs", ":(exclude)docs/internals", ":(exclude)docs/runbooks", "tests/docs")
+STORIES = (*KUBERNETES, "tests/e2e", "tests/pipes/channels.py", "tests/api/python", "tests/demo/clicks.yaml", *MANUAL)
 #: These tests of the manual need no server.
 MANUAL_CHECKS = [f"docs/test_{name}.py" for name in ("links", "manifests", "readme", "style")]
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
@@ -139,14 +140,32 @@ PARTS = (
     ),
     sdk("rust", Lane.CPU),
     sdk("go", Lane.CPU),
+    # Stories mostly wait, so four of them fit on two cores.
+    Part(
+        "cluster-stories",
+        "tools/setup/pytest.sh 4 e2e -m 'nightly and not exclusive'",
+        Lane.CPU,
+        STORIES,
+        (*BUILT, "kubernetes"),
+        stages=IN_NIGHTLY,
+    ),
     # Of the others, the longest come first.
     Part(
         "cluster",
         "tools/setup/pytest.sh 2 e2e cluster/test_image.py cluster/test_oci.py",
         Lane.CLUSTER,
-        (*KUBERNETES, "tests/e2e", "tests/pipes/channels.py", "tests/api/python", "tests/demo/clicks.yaml", *MANUAL),
+        STORIES,
         (*BUILT, "kubernetes"),
-        stages=CORE_FIRST | MARKED_NIGHTLY,
+        stages=CORE_FIRST,
+    ),
+    # A cluster of their own spares these stories the idle installations of other workers.
+    Part(
+        "cluster-exclusive",
+        "tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive'",
+        Lane.CLUSTER,
+        STORIES,
+        (*BUILT, "kubernetes"),
+        stages=IN_NIGHTLY,
     ),
     Part(
         "durability",

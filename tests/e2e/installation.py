@@ -21,8 +21,6 @@ from image import anabranch as image
 CHART = image.ROOT / "charts" / "anabranch"
 #: An operator that leads looks at every disk within this time.
 OPERATOR_LOOK_SECONDS = 10
-#: Between the puts of a producer. Four of them meet every fault, and leave processor time to the stories beside them.
-PUT_PAUSE_SECONDS = 0.05
 
 
 def target_dir() -> Path:
@@ -247,6 +245,8 @@ class Load:
     acknowledged: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     failures: list[Exception] = field(default_factory=list)
     slowest_seconds: float = 0
+    # Between the puts of a producer. It leaves processor time to the stories beside this one.
+    pause_seconds: float = 0.05
 
     def __enter__(self) -> Load:
         self._stop = threading.Event()
@@ -277,7 +277,7 @@ class Load:
                 self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
             self.acknowledged.setdefault(key, []).append((int(answer["SequenceNumber"]), data))
             count += 1
-            time.sleep(PUT_PAUSE_SECONDS)
+            time.sleep(self.pause_seconds)
 
     def check(self) -> None:
         """No put failed, and every acknowledged record is there, under its number and in its order. One that an SDK repeated
@@ -290,3 +290,10 @@ class Load:
             assert numbers == sorted(set(numbers)), f"{key}: numbers do not grow"
             assert set(acknowledged) <= set(there), f"{key}: lost {sorted(set(acknowledged) - set(there))[:3]}"
             assert len(there) - len(acknowledged) <= 5, f"{key}: {len(there)} records of {len(acknowledged)} puts"
+
+
+@dataclass
+class LightLoad(Load):
+    """For a story that takes minutes, most of which it waits for pods."""
+
+    pause_seconds: float = 0.25

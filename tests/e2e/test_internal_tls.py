@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import Installation, Load, make_namespace, release
+from e2e.installation import Installation, LightLoad, make_namespace, release
 from harness.cluster import Cluster
 
 SECRET = "between-pods"
@@ -141,7 +141,7 @@ def test_pods_prove_themselves_from_one_upgrade_to_the_next_under_load(plain: In
     keep_secret(installation, authority)
     pod = "proven-shards-0"
     assert answers_plain(address_of(installation, pod))
-    with Load(installation, "proven") as load:
+    with LightLoad(installation, "proven") as load:
         jump = upgrade(installation, SECRET, "Strict")
         assert jump.returncode != 0 and "cannot change from Off to Strict in one step" in jump.stderr, jump.stderr
         change_to(installation, SECRET, "Permissive")

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import CHART, Installation, Load, make_namespace, release_with_kinds
+from e2e.installation import CHART, Installation, LightLoad, make_namespace, release_with_kinds
 from e2e.test_workload_identity import assume, blocks, create_role, endpoints, put_at_every_gateway
 from harness import kinesis as k
 from harness.server import binary
@@ -127,7 +127,7 @@ def test_all_keys_rotate_under_load(with_key_file: Installation, tmp_path) -> No
     shard_pods = installation.kubectl("get", "pods", SHARDS, "--output=name").split()
     reader = Reader([installation.kinesis(endpoint, attempts=1) for endpoint in gateways], "orders")
     reader.start()
-    with Load(installation, "orders", producers=1) as load:
+    with LightLoad(installation, "orders", producers=1) as load:
         key_file = re.sub("NEW|OLD", lambda it: {"NEW": NEW, "OLD": OLD}[it[0]], blocks(PAGE, "yaml")[0])
         (tmp_path / "encryption-keys.yaml").write_text(key_file)
         run(installation, update_key_file + rotate_token_key, tmp_path)

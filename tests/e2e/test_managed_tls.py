@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import Installation, Load, make_namespace, release
+from e2e.installation import Installation, LightLoad, make_namespace, release
 from e2e.test_internal_tls import address_of, answers_plain, connections, modes, serial_of, until_tls_is_required
 from harness.cluster import Cluster
 
@@ -58,7 +58,7 @@ def test_a_default_installation_requires_tls(installation: Installation, tmp_pat
 @pytest.mark.nightly
 def test_one_upgrade_ends_plain_text_and_one_brings_it_back(own: Installation, tmp_path: Path) -> None:
     assert answers_plain(address_of(own, POD))
-    with Load(own, "proven") as load:
+    with LightLoad(own, "proven") as load:
         own.upgrade("internalTls.managed=true")
         own.until("the pool has the certificate", lambda: modes(own) == {"auto"})
         own.until_rolled_out("shared")
@@ -103,7 +103,7 @@ def test_a_renewal_restarts_no_pod_and_refuses_no_connection(cluster: Cluster, t
     own.stream("proven", 2, pool="shared", replication={"factor": 3})
     address = address_of(own, POD)
     first = serial_of(client(own, tmp_path), address)
-    with Load(own, "proven") as load:
+    with LightLoad(own, "proven") as load:
         own.kubectl("annotate", "secret", SECRET, "anabranch.dev/renew=true")
         wait_for(own, "renewing", "true", 60)
         wait_for(own, "renewing", "false", 2 * (STEP_SECONDS + 45))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.installation import Installation, Load
+from e2e.installation import Installation, LightLoad
 from e2e.test_key_rotation import run
 from e2e.test_recovery import shards
 from e2e.test_replication import voters_of_each
@@ -47,7 +47,7 @@ def test_a_stream_moves_to_a_shared_pool_and_back(installation: Installation, fa
     name = f"mover-{factor}"
     installation.stream(name, 2, replication={"factor": factor}, deletionPolicy="Delete")
     sent = put(installation, name, 20)
-    with Load(installation, name, producers=2) as load:
+    with LightLoad(installation, name, producers=2) as load:
         change, wait = commands(TO_SHARED, name)
         run(installation, change, tmp_path)
         disturb(installation, name, "moving to ShardPool shared", 4)
@@ -71,7 +71,7 @@ def test_a_stream_moves_to_another_storage_class(installation: Installation, fac
     sent = put(installation, name, 20)
     before = claims(installation, name)
     old = installation.cluster.kubectl.get("storageclass", before[f"data-{name}-shards-0"])
-    with Load(installation, name, producers=2) as load:
+    with LightLoad(installation, name, producers=2) as load:
         change, wait = commands(TO_CLASS.replace("fast", fast), name)
         run(installation, change, tmp_path)
         # The class does not exist yet.

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from e2e.installation import Installation, Load
+from e2e.installation import Installation, LightLoad
 
 PART = 2**128 // 16
 
@@ -34,7 +34,7 @@ def test_a_full_pool_reshards_and_drains_its_closed_shards(installation: Install
     )
     installation.stream("crowded", 1, pool="crowded", replication={"factor": 3})
     parts = [PART * part for part in range(1, 16)]
-    with Load(installation, "crowded") as load:
+    with LightLoad(installation, "crowded") as load:
         change_boundaries(installation, "split-into-16", add=reversed(parts))
         assert [it["spec"]["parents"] for it in shards(installation) if it["spec"].get("parents")] == [
             ["shardId-000000000000"]

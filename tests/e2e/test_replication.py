@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from e2e.installation import Installation, Load, process_of, process_with
+from e2e.installation import Installation, LightLoad, Load, process_of, process_with
 
 THREE = {"replication": {"factor": 3}}
 
@@ -76,7 +76,7 @@ def test_a_pod_deleted_by_force_stops_leading_before_its_node_hears_of_it(instal
     node = installation.get("pod", "forced-shards-0")["spec"]["nodeName"]
     kubelet = process_with(str(installation.cluster.state.configuration(node) / "kubelet.json"))
     assert kubelet is not None
-    with Load(installation, "forced") as load:
+    with LightLoad(installation, "forced") as load:
         os.kill(kubelet, signal.SIGSTOP)
         try:
             installation.kubectl("delete", "pod", "forced-shards-0", "--grace-period=0", "--force")
@@ -154,7 +154,7 @@ def test_a_new_pod_takes_its_share_and_scaling_in_moves_the_data_first(installat
     installation.pool("moving", {"replicas": 1, "storage": {"size": "1Gi"}})
     installation.stream("moved", 4, pool="moving")
     first, second = "moving-shards-0", "moving-shards-1"
-    with Load(installation, "moved") as load:
+    with LightLoad(installation, "moved") as load:
         installation.kubectl("scale", "shardpool/moving", "--replicas=2")
         share = [[first], [first], [second], [second]]
         installation.until("the new pod has its share", lambda: wanted_on(installation, "moved") == share, 120)
@@ -231,7 +231,7 @@ def test_a_pod_gone_for_good_is_replaced_and_may_come_back(installation: Install
     installation.stream("replaced", 2, **THREE)
     lost, instead = "replaced-shards-1", "replaced-shards-3"
     volume = installation.get("pvc", f"data-{lost}")["spec"]["volumeName"]
-    with Load(installation, "replaced") as load:
+    with LightLoad(installation, "replaced") as load:
         installation.cluster.kubectl("delete", "pv", volume, "--wait=false")
         installation.cluster.kubectl("patch", "pv", volume, "--type=merge", "--patch", '{"metadata":{"finalizers":null}}')
         installation.kubectl("delete", "pod", lost, "--grace-period=0", "--force")

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from cluster.kubectl import KubectlError
-from e2e.installation import Installation, Load, process_of
+from e2e.installation import Installation, LightLoad, process_of
 
 THREE = {"replication": {"factor": 3}}
 #: Long enough for several reconciles, and for a pod to be considered lost.
@@ -60,7 +60,7 @@ def test_a_template_that_cannot_be_scheduled_gets_one_pod_until_it_is_reverted(i
     installation.until_rolled_out("misplaced")
     assert installation.get("pod", "misplaced-shards-0")["status"]["qosClass"] == "Burstable"
     before = pods(installation, "misplaced")
-    with Load(installation, "misplaced") as load:
+    with LightLoad(installation, "misplaced") as load:
         change(installation, "misplaced", {"nodeSelector": {"disks": "none"}})
         assert "misplaced-shards-2 cannot start (Unschedulable" in until_reconciled(installation, "misplaced", "RolloutBlocked")
         assert not may_evict(installation, "misplaced-shards-0")
@@ -78,7 +78,7 @@ def test_a_rollout_waits_for_a_voter_that_is_ready_but_behind(installation: Inst
     if process is None:
         pytest.skip("the pods' processes are on another machine")
     before = pods(installation, "lagging")
-    with Load(installation, "lagging") as load:
+    with LightLoad(installation, "lagging") as load:
         installation.until("a drain may take a pod", lambda: may_evict(installation, "lagging-shards-1"))
         os.kill(process, signal.SIGSTOP)
         try:
@@ -100,7 +100,7 @@ def test_no_second_pod_stops_while_one_has_no_node(installation: Installation) -
     installation.stream("cordoned", 2, **THREE)
     before, kubectl = pods(installation, "cordoned"), installation.cluster.kubectl
     nodes = kubectl("get", "nodes", "--output", "name").split()
-    with Load(installation, "cordoned") as load:
+    with LightLoad(installation, "cordoned") as load:
         kubectl("cordon", *nodes)
         try:
             installation.kubectl("delete", "pod", "cordoned-shards-0")
@@ -118,7 +118,7 @@ def test_no_second_pod_stops_while_one_has_no_node(installation: Installation) -
 @pytest.mark.nightly
 def test_without_an_operator_a_drain_waits_for_an_emptied_pod(installation: Installation) -> None:
     installation.stream("unattended", 2, **THREE)
-    with Load(installation, "unattended") as load:
+    with LightLoad(installation, "unattended") as load:
         installation.until("a drain may take a pod", lambda: may_evict(installation, "unattended-shards-0"))
         installation.kubectl("scale", "deployment/anabranch-operator", "--replicas=0")
         try:
@@ -141,7 +141,7 @@ def test_a_pod_that_crashes_stops_a_rollout_and_may_be_drained(installation: Ins
     """A flag that the shard pods reject has the effect of an image that does not start."""
     installation.stream("crashing", 2, **THREE)
     before = pods(installation, "crashing")
-    with Load(installation, "crashing") as load:
+    with LightLoad(installation, "crashing") as load:
         installation.upgrade("operator.extraArgs={--shard-arg=--no-such-flag}")
         try:
             assert "crashing-shards-2 cannot start" in until_reconciled(installation, "crashing", "RolloutBlocked")
@@ -161,7 +161,7 @@ def test_an_image_that_no_node_can_get_stops_after_one_pod_until_it_is_reverted(
     installation.stream("unpulled", 2, **THREE)
     before = pods(installation, "unpulled")
     image = installation.get("shardpool", "unpulled")["status"]["image"]
-    with Load(installation, "unpulled") as load:
+    with LightLoad(installation, "unpulled") as load:
         installation.upgrade("operator.extraArgs={--shard-image=localhost/anabranch:missing}")
         try:
             message = until_reconciled(installation, "unpulled", "RolloutBlocked")

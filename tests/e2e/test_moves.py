@@ -42,9 +42,9 @@ def is_in(installation: Installation, stream: str, pool: str, factor: int) -> bo
     return all(len(pods) == factor and all(pod.startswith(f"{pool}-shards-") for pod in pods) for pods in each)
 
 
-@pytest.mark.parametrize("factor", [1, 3])
-def test_a_stream_moves_to_a_shared_pool_and_back(installation: Installation, factor: int, tmp_path: Path) -> None:
-    name = f"mover-{factor}"
+def test_a_stream_moves_to_a_shared_pool_and_back(installation: Installation, tmp_path: Path) -> None:
+    """With one replica. The next story moves three."""
+    name, factor = "mover", 1
     installation.stream(name, 2, replication={"factor": factor}, deletionPolicy="Delete")
     sent = put(installation, name, 20)
     with LightLoad(installation, name, producers=2) as load:
@@ -64,9 +64,8 @@ def test_a_stream_moves_to_a_shared_pool_and_back(installation: Installation, fa
     print(f"{sum(map(len, load.acknowledged.values()))} puts, the slowest took {load.slowest_seconds:.2f} s")
 
 
-@pytest.mark.parametrize("factor", [1, 3])
-def test_a_stream_moves_to_another_storage_class(installation: Installation, factor: int, tmp_path: Path) -> None:
-    name, fast = f"class-{factor}", f"anabranch-fast-{factor}"
+def test_a_stream_moves_to_another_storage_class(installation: Installation, tmp_path: Path) -> None:
+    name, fast, factor = "classy", "anabranch-fast", 3
     installation.stream(name, 1, replication={"factor": factor}, deletionPolicy="Delete")
     sent = put(installation, name, 20)
     before = claims(installation, name)

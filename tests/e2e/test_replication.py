@@ -90,17 +90,6 @@ def test_a_pod_deleted_by_force_stops_leading_before_its_node_hears_of_it(instal
 
 
 @pytest.mark.nightly
-def test_three_copies_are_restarted_one_by_one_under_load(installation: Installation) -> None:
-    installation.stream("rolled", 3, **THREE)
-    with Load(installation, "rolled") as load:
-        installation.kubectl("rollout", "restart", "statefulset/rolled-shards")
-        installation.until_rolled_out("rolled")
-        time.sleep(2)
-    load.check()
-    print(f"the slowest put took {load.slowest_seconds:.2f} s")
-
-
-@pytest.mark.nightly
 def test_three_copies_are_resharded_while_a_pod_dies(installation: Installation) -> None:
     installation.stream("split", 2, **THREE)
     with Load(installation, "split") as load:

@@ -58,9 +58,9 @@ class Installation:
 
     def pool(self, name: str, spec: dict) -> None:
         """A pool that the operator knows, until a story ends after which no stream uses it."""
-        self._pools.append(name)
         self.apply("ShardPool", name, spec)
         self.until("the pool is known", lambda: self.get("shardpool", name).get("status"))
+        self._pools.append(name)
 
     def pipe(self, name: str, spec: dict) -> None:
         """A pipe, until the story ends."""

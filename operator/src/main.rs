@@ -3,6 +3,7 @@
 use anabranch_operator::Command;
 
 fn main() -> anyhow::Result<()> {
+    anabranch_catalog::arm_failpoints()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;

@@ -28,7 +28,7 @@ pub use changes::{StreamChange, stream_changes};
 use futures_util::future::BoxFuture;
 pub use internal_stream::InternalStream;
 pub use local::LocalCatalog;
-pub use resharding::Executor;
+pub use resharding::{Executor, arm_failpoints};
 pub use tasks::Reconciler;
 use tokio::sync::watch;
 

@@ -19,5 +19,6 @@ mod replacement;
 #[cfg(test)]
 mod executor_test;
 
+pub use anabranch_store::failpoints::arm_from_environment as arm_failpoints;
 pub use executor::Executor;
 pub(crate) use executor::ReshardError;

@@ -14,7 +14,8 @@ const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their p
     volumes are lost, `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
 
 const QUEUES_ADVICE: &str = "Queues store there which records are in flight, acknowledged or dead letters. Each queue needs one of \
-    its shards. Puts and gets of streams do not need them. `anabranch status --pods` shows all pods. If most volumes are lost, \
+    its shards. Puts and gets of streams do not need them. `anabranch status --pods` shows all pods. If the log is damaged, replace \
+    the volume if another pod has an intact replica, and otherwise restore a backup. If most volumes are lost, \
     `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
 
 /// What is wrong outside the streams.

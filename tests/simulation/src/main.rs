@@ -93,6 +93,8 @@ fn simulate(arguments: &Arguments, disks: &Path) -> ExitCode {
         trace::print_live();
     }
     std::panic::set_hook(Box::new(|panic| {
+        // The panic of some tasks ends the process before its report.
+        eprintln!("{panic}");
         trace::violated("nothing panics", &panic.to_string());
     }));
     let size = if arguments.many_shards {

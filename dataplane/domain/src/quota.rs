@@ -35,14 +35,13 @@ pub const ON_DEMAND_SHARD_COUNT_DEFAULT: u32 = 4;
 pub const ON_DEMAND_SHARD_COUNT_MAX: u32 = 10_000;
 /// Completed reshards that the catalog keeps per stream. Our own limit; AWS does not show them.
 pub const RESHARD_HISTORY_MAX: usize = 32;
-/// Concurrent splits and merges per stream. Our own limit: high enough to double 64 shards in a few rounds, and low
-/// enough that only few puts of a stream wait at any time.
-pub const RESHARD_OPERATIONS_AT_ONCE_MAX: usize = 16;
+/// Splits and merges of a stream whose parents are closed together. Our own limit (ADR 18): two batches run at a time, and
+/// the status of a `Reshard` lists at most 64 operations.
+pub const RESHARD_BATCH_OPERATIONS_MAX: usize = 32;
 /// Children of one split. Our own limit (ADR 18): AWS's splits have two.
 pub const SPLIT_CHILDREN_MAX: usize = 16;
-/// Children of all concurrent operations of a stream. Puts to a closed parent wait while the catalog opens the children,
-/// and Kubernetes takes two writes for each.
-pub const RESHARD_CHILDREN_AT_ONCE_MAX: usize = 2 * SPLIT_CHILDREN_MAX;
+/// Children of such a batch. Puts to its parents wait while the children are activated.
+pub const RESHARD_BATCH_CHILDREN_MAX: usize = 4 * SPLIT_CHILDREN_MAX;
 
 /// Open shards of a stream whatever [`Limits`] says, and of an account without a limit. Each shard needs memory. It is the
 /// highest `ShardCount` in the service model.

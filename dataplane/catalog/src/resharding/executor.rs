@@ -1,23 +1,24 @@
-//! Executes the reshard of one stream to its end.
+//! Executes the reshard of one stream to its end, in rounds. Each round finishes one batch of operations, and prepares the
+//! next batch meanwhile.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{
-    BeginOperations, Change, ChangeError, FinishOperations, FinishedOperation, NewOperation,
-    Reshard, ReshardKind, Shard, Stream,
+    BeginOperations, ChangeError, FinishOperations, FinishedOperation, NewOperation, Reshard,
+    ReshardKind, RunningOperation, Stream,
 };
 use anabranch_domain::quota::OPEN_SHARDS_MAX;
-use anabranch_domain::reshard::{Operation, ShardFacts, Step, next_steps};
-use anabranch_domain::{ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Timestamp};
+use anabranch_domain::reshard::{Operation, next_batch, next_operations};
+use anabranch_domain::{ShardId, ShardUid, StreamName, StreamUid};
 use anabranch_process::Entropy;
-use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
+use anabranch_shard_api::{LogsError, ShardLogs};
 use anabranch_store::{StoreError, failpoints as store_failpoints};
-use futures_util::future::{join_all, try_join_all};
-use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tokio::time::timeout;
-use tracing::{debug, info, warn};
+use futures_util::future::{join, join_all, try_join_all};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
 
 use super::failpoints;
 use crate::{Catalog, CatalogError};
@@ -27,6 +28,10 @@ use crate::{Catalog, CatalogError};
 const OVERTAKEN_MAX: u32 = 8;
 /// How long a round waits for the operator to give new children their pods. Without them, their creation then fails.
 const ASSIGNMENT_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The time between two attempts of a batch that has failed, while the next one is still being prepared.
+const RETRY_WAIT: Duration = Duration::from_millis(200);
+/// How long an operation waits for the others of its batch, so that one commit finishes all.
+const FINISH_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Executes reshards. Two executors on the same stream are safe, but not faster.
 pub struct Executor {
@@ -50,180 +55,156 @@ pub enum ReshardError {
     Overtaken,
     #[error("the catalog is older than the logs: {0} has been open before")]
     AlreadyOpened(ShardId),
+    #[error("the logs of operation {0} do not show the commands that they have accepted")]
+    Unconfirmed(u64),
 }
 
-enum RoundResult {
-    /// All current steps are done. The next round computes the steps after them.
-    Progress,
-    /// Another process changed the stream first.
-    Overtaken,
-    /// The reshard is complete, or the stream is deleted.
-    Complete,
-}
-
-/// The state that a step is based on.
-struct Round<'a> {
-    stream: &'a Stream,
-    reshard: &'a Reshard,
-    facts: &'a HashMap<ShardUid, ShardFacts>,
-}
-
-impl Round<'_> {
-    /// The earliest arrival timestamp for records of the child: the last one of its parents. It keeps timestamps in
-    /// order even if clocks differ.
-    fn arrival_floor(&self, child: &Shard) -> Timestamp {
-        let parents = child.parents().filter_map(|id| self.stream.shards.get(&id));
-        let last_arrivals = parents
-            .filter_map(|parent| self.facts.get(&parent.uid))
-            .map(|facts| facts.last_arrival);
-        last_arrivals.max().unwrap_or(Timestamp::EPOCH)
+impl ReshardError {
+    /// A concurrent change by another process is not a failure: the next round computes new steps.
+    const fn is_concurrent_change(&self) -> bool {
+        matches!(
+            self,
+            Self::Logs(LogsError::StaleEpoch)
+                | Self::Catalog(CatalogError::Refused(
+                    ChangeError::StaleOperation { .. }
+                        | ChangeError::ReshardNotRunning { .. }
+                        | ChangeError::ShardNotOpen { .. }
+                        | ChangeError::StreamNotFound { .. }
+                        | ChangeError::StreamReplaced { .. },
+                ))
+        )
     }
 }
 
 impl Executor {
     /// Executes the stream's running reshard until it is complete. Returns at once if there is none.
-    pub async fn run(&self, stream: &StreamName, uid: StreamUid) -> Result<(), ReshardError> {
+    pub async fn run(&self, name: &StreamName, uid: StreamUid) -> Result<(), ReshardError> {
         let mut overtaken = 0;
+        let mut epoch = None;
         while overtaken < OVERTAKEN_MAX {
-            match self.round(stream, uid).await? {
-                RoundResult::Progress => overtaken = 0,
-                RoundResult::Overtaken => overtaken += 1,
-                RoundResult::Complete => return Ok(()),
+            let snapshot = self.catalog.snapshot();
+            let stream = snapshot.stream(name.as_str());
+            let Some(stream) = stream.filter(|it| it.uid == uid && it.is_serving()) else {
+                return Ok(());
+            };
+            let Some(reshard) = stream.running_reshard() else {
+                return Ok(());
+            };
+            // One half of a round can be overtaken while the other makes progress.
+            if epoch.replace(stream.epoch) != Some(stream.epoch) {
+                overtaken = 0;
+            }
+            match self.round(stream, reshard).await {
+                Ok(()) => overtaken = 0,
+                Err(failure) if failure.is_concurrent_change() => overtaken += 1,
+                Err(failure) => return Err(failure),
             }
         }
         Err(ReshardError::Overtaken)
     }
 
-    /// Executes all steps that are possible now, concurrently.
-    async fn round(&self, name: &StreamName, uid: StreamUid) -> Result<RoundResult, ReshardError> {
-        let snapshot = self.catalog.snapshot();
-        let Some(stream) = snapshot
-            .stream(name.as_str())
-            .filter(|stream| stream.uid == uid && stream.is_serving())
-        else {
-            return Ok(RoundResult::Complete);
-        };
-        let Some(reshard) = stream.running_reshard() else {
-            return Ok(RoundResult::Complete);
-        };
-        let facts = match self.facts(stream, reshard).await {
-            Ok(facts) => facts,
-            Err(failure) => return or_overtaken(failure),
-        };
-        let steps = next_steps(stream, reshard, |uid| facts.get(&uid).copied());
-        if steps.is_empty() {
-            return Ok(RoundResult::Complete);
+    async fn round(&self, stream: &Stream, reshard: &Reshard) -> Result<(), ReshardError> {
+        let batch = next_batch(reshard);
+        let to_begin = next_operations(stream, reshard);
+        // If the catalog is derived from the shards' own state, the last operation may be complete before the reshard is
+        // marked as done.
+        if batch.is_empty() && to_begin.is_empty() {
+            return self.finish(stream, reshard, Vec::new()).await;
         }
-        // No put waits yet: only a later step closes a parent.
-        let is_creating = steps.iter().all(|it| matches!(it, Step::CreateLog { .. }));
-        if is_creating && awaits_pods(stream) && self.wait_for_pods(stream).await {
-            return Ok(RoundResult::Progress);
-        }
-        let current = Round {
-            stream,
-            reshard,
-            facts: &facts,
+        let is_prepared = CancellationToken::new();
+        let preparing = async {
+            let result = self.prepare(stream, reshard, to_begin, batch).await;
+            is_prepared.cancel();
+            result
         };
-        // A step that fails must not cancel those of other operations: puts may wait for them.
-        let results = join_all(steps.into_iter().map(|step| self.execute(&current, step))).await;
-        match results.into_iter().find_map(Result::err) {
-            None => Ok(RoundResult::Progress),
-            Some(failure) => or_overtaken(failure),
-        }
-    }
-
-    /// Returns whether the children have their pods now, or the stream is gone.
-    async fn wait_for_pods(&self, stream: &Stream) -> bool {
-        let mut versions = self.catalog.subscribe();
-        let assigned = async {
-            while (self.catalog.snapshot().still_serving(stream)).is_some_and(|it| awaits_pods(it))
-            {
-                versions.changed().await.ok()?;
+        let completing = async {
+            let mut result = self.complete(stream, reshard, batch).await;
+            // Puts may wait for the batch, so its next attempt does not wait for a slow preparation.
+            while result.is_err() && timeout(RETRY_WAIT, is_prepared.cancelled()).await.is_err() {
+                result = self.complete(stream, reshard, batch).await;
             }
-            Some(())
+            result
         };
-        matches!(timeout(ASSIGNMENT_WAIT_MAX, assigned).await, Ok(Some(())))
+        let (completed, prepared) = join(completing, preparing).await;
+        worst([completed, prepared])
     }
 
-    /// The log states of all parents and children in running operations.
-    async fn facts(
+    /// Begins operations, and creates the children's logs for all that are not in `batch`. No put waits for this.
+    async fn prepare(
         &self,
         stream: &Stream,
         reshard: &Reshard,
-    ) -> Result<HashMap<ShardUid, ShardFacts>, ReshardError> {
-        let involved = reshard
-            .running
-            .iter()
-            .flat_map(|operation| operation.parents.iter().chain(&operation.children));
-        let shards = involved.filter_map(|id| stream.shards.get(id));
-        let requests = shards.map(|shard| async {
-            let facts = self
-                .logs
-                .facts(ShardTarget::of(stream, shard))
-                .await
-                .map_err(ReshardError::Logs)?;
-            Ok::<_, ReshardError>(facts.map(|facts| (shard.uid, facts)))
+        to_begin: Vec<Operation>,
+        batch: &[RunningOperation],
+    ) -> Result<(), ReshardError> {
+        if !to_begin.is_empty() {
+            self.begin(stream, reshard, to_begin).await?;
+        }
+        let mut versions = self.catalog.subscribe();
+        let have_pods = versions.wait_for(|_| {
+            let snapshot = self.catalog.snapshot();
+            snapshot.still_serving(stream).is_none_or(|stream| {
+                let mut later = running(stream).filter(|it| !batch.contains(it));
+                !later.any(|operation| awaits_pods(stream, operation))
+            })
         });
-        Ok(try_join_all(requests)
-            .await?
-            .into_iter()
-            .flatten()
-            .collect())
+        drop(timeout(ASSIGNMENT_WAIT_MAX, have_pods).await);
+        let snapshot = self.catalog.snapshot();
+        let Some(stream) = snapshot.still_serving(stream) else {
+            return Ok(());
+        };
+        let later = running(stream).filter(|it| !batch.contains(it));
+        let creations: Vec<_> = later.map(|it| self.create_logs(stream, it)).collect();
+        worst(join_all(creations).await)
     }
 
-    async fn execute(&self, round: &Round<'_>, step: Step) -> Result<(), ReshardError> {
-        let stream = round.stream;
-        match step {
-            Step::Begin(operations) => self.begin(round, operations).await,
-            Step::CreateLog { shard, .. } => {
-                pass(failpoints::BEFORE_CREATE)?;
-                self.logs
-                    .create(ShardTarget::of(stream, find_shard(stream, shard)?))
-                    .await
-                    .map_err(ReshardError::Logs)
+    /// Finishes the operations of `batch` that still run. One that fails or is slow does not hold the others: puts may wait
+    /// for them.
+    async fn complete(
+        &self,
+        stream: &Stream,
+        reshard: &Reshard,
+        batch: &[RunningOperation],
+    ) -> Result<(), ReshardError> {
+        let snapshot = self.catalog.snapshot();
+        let Some(stream) = snapshot.still_serving(stream) else {
+            return Ok(());
+        };
+        let operations = running(stream).filter(|it| batch.contains(it));
+        let (sender, mut handed_over) = mpsc::unbounded_channel();
+        let handovers = operations.map(move |operation| {
+            let sender = sender.clone();
+            async move {
+                // The receiver outlives the handovers.
+                let _ = sender.send(self.hand_over(stream, operation).await?);
+                Ok::<(), ReshardError>(())
             }
-            Step::Close {
-                shard,
-                epoch,
-                children,
-                ..
-            } => {
-                pass(failpoints::BEFORE_CLOSE)?;
-                self.logs
-                    .close(
-                        ShardTarget::of(stream, find_shard(stream, shard)?),
-                        epoch,
-                        &children,
-                    )
-                    .await
-                    .map_err(ReshardError::Logs)?;
-                debug!(stream = %stream.name, %shard, epoch, "shard closed");
-                Ok(())
+        });
+        let handovers: Vec<_> = handovers.collect();
+        let finishing = async {
+            while let Some(first) = handed_over.recv().await {
+                let mut finished = vec![first];
+                let deadline = Instant::now() + FINISH_WAIT_MAX;
+                while let Ok(Some(next)) = timeout_at(deadline, handed_over.recv()).await {
+                    finished.push(next);
+                }
+                self.finish(stream, reshard, finished).await?;
             }
-            Step::Activate { shard, epoch, .. } => {
-                pass(failpoints::BEFORE_ACTIVATE)?;
-                let child = find_shard(stream, shard)?;
-                self.logs
-                    .activate(
-                        ShardTarget::of(stream, child),
-                        epoch,
-                        round.arrival_floor(child),
-                    )
-                    .await
-                    .map_err(ReshardError::Logs)
-            }
-            Step::Finish(finished) => self.finish(round, finished).await,
-        }
+            Ok::<(), ReshardError>(())
+        };
+        let (results, finished) = join(join_all(handovers), finishing).await;
+        worst(results.into_iter().chain([finished]))
     }
 
     async fn begin(
         &self,
-        round: &Round<'_>,
+        stream: &Stream,
+        reshard: &Reshard,
         operations: Vec<Operation>,
     ) -> Result<(), ReshardError> {
         pass(failpoints::BEFORE_BEGIN)?;
         let parents = operations.iter().flat_map(Operation::parents);
-        try_join_all(parents.map(|id| self.require_open_log(round.stream, id))).await?;
+        try_join_all(parents.map(|id| self.require_open_log(stream, id))).await?;
         let new = |operation: Operation| NewOperation {
             child_uids: (0..operation.child_count())
                 .map(|_| ShardUid::from_bits(self.entropy.random_u128()))
@@ -231,165 +212,63 @@ impl Executor {
             operation,
         };
         let change = BeginOperations {
-            stream: round.stream.name.clone(),
-            uid: round.stream.uid,
-            reshard: round.reshard.id,
+            stream: stream.name.clone(),
+            uid: stream.uid,
+            reshard: reshard.id,
             operations: operations.into_iter().map(new).collect(),
         };
-        self.commit(change.into()).await
-    }
-
-    /// The catalog of a cluster can be older than the logs, after a restore of etcd. A second split of a closed shard would
-    /// give the IDs of its children to other shards.
-    async fn require_open_log(&self, stream: &Stream, id: ShardId) -> Result<(), ReshardError> {
-        let shard = find_shard(stream, id)?;
-        // A single server stores its catalog with its logs.
-        if shard.replicas.is_empty() {
-            return Ok(());
-        }
-        let facts = self.logs.facts(ShardTarget::of(stream, shard)).await;
-        match facts.map_err(ReshardError::Logs)? {
-            Some(facts) if facts.phase == ShardPhase::Closed => {
-                Err(ReshardError::Logs(LogsError::StaleEpoch))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// After a restore of the catalog, an operation can be complete. To finish it again would give its children another
-    /// creation time, and their records other sequence numbers.
-    async fn require_unused(&self, round: &Round<'_>, id: ShardId) -> Result<(), ReshardError> {
-        let child = find_shard(round.stream, id)?;
-        if child.replicas.is_empty() {
-            return Ok(());
-        }
-        let facts = round.facts.get(&child.uid);
-        let is_closed = facts.is_some_and(|it| it.phase == ShardPhase::Closed);
-        if !is_closed && !self.majority_has_records(round.stream, child).await? {
-            return Ok(());
-        }
-        // Another process may have finished it a moment ago.
-        let snapshot = self.catalog.snapshot();
-        let current = snapshot.stream(round.stream.name.as_str());
-        match current.and_then(|it| it.shards.get(&id)) {
-            Some(it) if it.opened_at.is_none() => Err(ReshardError::AlreadyOpened(id)),
-            _ => Err(ReshardError::Logs(LogsError::StaleEpoch)),
-        }
-    }
-
-    /// Asks the first majority that answers. Any majority has a replica with each acknowledged record.
-    async fn majority_has_records(
-        &self,
-        stream: &Stream,
-        shard: &Shard,
-    ) -> Result<bool, ReshardError> {
-        let mut answers = FuturesUnordered::new();
-        for pod in &shard.replicas {
-            answers.push(async move {
-                let replica = Shard {
-                    replicas: vec![pod.clone()],
-                    ..shard.clone()
-                };
-                self.logs
-                    .has_records(ShardTarget::of(stream, &replica))
-                    .await
-            });
-        }
-        let (mut empty, mut result) = (0, Ok(false));
-        while let Some(answer) = answers.next().await {
-            match answer {
-                Ok(true) => return Ok(true),
-                Ok(false) if (empty + 1) * 2 > shard.replicas.len() => return Ok(false),
-                Ok(false) => empty += 1,
-                Err(failure) => result = Err(ReshardError::Logs(failure)),
-            }
-        }
-        result
+        self.catalog.commit(change.into()).await?;
+        Ok(())
     }
 
     async fn finish(
         &self,
-        round: &Round<'_>,
+        stream: &Stream,
+        reshard: &Reshard,
         finished: Vec<FinishedOperation>,
     ) -> Result<(), ReshardError> {
         pass(failpoints::BEFORE_FINISH)?;
-        let running = round.reshard.running.iter();
-        let complete = running.filter(|it| finished.iter().any(|done| done.epoch == it.epoch));
-        let children: Vec<_> = complete.flat_map(|it| it.children.clone()).collect();
-        try_join_all(
-            children
-                .into_iter()
-                .map(|id| self.require_unused(round, id)),
-        )
-        .await?;
         let count = finished.len();
-        if let ReshardKind::Uniform { target } = round.reshard.kind
+        if let ReshardKind::Uniform { target } = reshard.kind
             && target > OPEN_SHARDS_MAX
         {
-            warn!(stream = %round.stream.name, target, limit = OPEN_SHARDS_MAX, "ending a reshard early: its target is above the limit");
+            warn!(stream = %stream.name, target, limit = OPEN_SHARDS_MAX, "ending a reshard early: its target is above the limit");
         }
         let change = FinishOperations {
-            stream: round.stream.name.clone(),
-            uid: round.stream.uid,
-            reshard: round.reshard.id,
+            stream: stream.name.clone(),
+            uid: stream.uid,
+            reshard: reshard.id,
             finished,
         };
-        self.commit(change.into()).await?;
-        info!(stream = %round.stream.name, reshard = %round.reshard.id, count, "finished operations of a reshard");
+        self.catalog.commit(change.into()).await?;
+        info!(stream = %stream.name, reshard = %reshard.id, count, "finished operations of a reshard");
         pass(failpoints::AFTER_FINISH)
-    }
-
-    async fn commit(&self, change: Change) -> Result<(), ReshardError> {
-        self.catalog.commit(change).await?;
-        Ok(())
     }
 }
 
-/// Whether a running operation has a child without pods. On a single server, its parent has none either.
-fn awaits_pods(stream: &Stream) -> bool {
+fn running(stream: &Stream) -> std::slice::Iter<'_, RunningOperation> {
+    let reshard = stream.running_reshard();
+    reshard.map_or(&[][..], |it| &it.running).iter()
+}
+
+/// Whether the operation has a child without pods. On a single server, its parents have none either.
+fn awaits_pods(stream: &Stream, operation: &RunningOperation) -> bool {
     let has_pods = |id: &ShardId| {
         stream
             .shards
             .get(id)
             .is_some_and(|it| !it.replicas.is_empty())
     };
-    let mut running = stream
-        .running_reshard()
-        .into_iter()
-        .flat_map(|it| &it.running);
-    running.any(|it| it.parents.iter().any(has_pods) && !it.children.iter().all(has_pods))
+    operation.parents.iter().any(has_pods) && !operation.children.iter().all(has_pods)
 }
 
-/// The shard of a step. Steps come from the same snapshot, so only a damaged catalog lacks the shard.
-fn find_shard(stream: &Stream, shard: ShardId) -> Result<&Shard, ReshardError> {
-    let missing = || {
-        CatalogError::Refused(ChangeError::ShardNotFound {
-            stream: stream.name.clone(),
-            shard,
-        })
-    };
-    stream
-        .shards
-        .get(&shard)
-        .map(|shard| &**shard)
-        .ok_or_else(|| missing().into())
+/// The first failure, or else the first concurrent change.
+fn worst(results: impl IntoIterator<Item = Result<(), ReshardError>>) -> Result<(), ReshardError> {
+    let errors = results.into_iter().filter_map(Result::err);
+    let worst = errors.min_by_key(ReshardError::is_concurrent_change);
+    worst.map_or(Ok(()), Err)
 }
 
-/// A concurrent change by another process is not a failure: the next round computes new steps.
-fn or_overtaken(failure: ReshardError) -> Result<RoundResult, ReshardError> {
-    match failure {
-        ReshardError::Logs(LogsError::StaleEpoch)
-        | ReshardError::Catalog(CatalogError::Refused(
-            ChangeError::StaleOperation { .. }
-            | ChangeError::ReshardNotRunning { .. }
-            | ChangeError::ShardNotOpen { .. }
-            | ChangeError::StreamNotFound { .. }
-            | ChangeError::StreamReplaced { .. },
-        )) => Ok(RoundResult::Overtaken),
-        failure => Err(failure),
-    }
-}
-
-fn pass(point: &'static str) -> Result<(), ReshardError> {
+pub(super) fn pass(point: &'static str) -> Result<(), ReshardError> {
     store_failpoints::pass(point).map_err(ReshardError::Injected)
 }

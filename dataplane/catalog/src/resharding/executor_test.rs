@@ -7,7 +7,7 @@ use anabranch_domain::catalog::{
     Account, Change, CreateStream, MergeShards, ScaleStream, SetShardBoundaries, Shard, Snapshot,
     SplitShard, Stream, StreamBecameActive, StreamMode, StreamStatus,
 };
-use anabranch_domain::quota::Limits;
+use anabranch_domain::quota::{Limits, RESHARD_BATCH_OPERATIONS_MAX};
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{
     HashKey, InitialState, Record, ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Timestamp,
@@ -633,6 +633,39 @@ async fn independent_operations_of_a_reshard_run_concurrently() {
         .expect("done");
     check_stable(&process, 16).await;
     assert_eq!(probe.closing_max.load(Ordering::Relaxed), 8);
+}
+
+#[tokio::test]
+async fn only_one_batch_of_parents_is_closed_while_the_catalog_fails() {
+    let process = Disk::new().start();
+    process.create(80).await;
+    let scale = ScaleStream {
+        stream: name(),
+        target: 160,
+        reason: "test".into(),
+    };
+    process.change(scale).await;
+    // The first change of the catalog begins two batches.
+    let crash_plan = CrashPlan::new(Crash::Before(1));
+    let interrupted = Executor {
+        catalog: Arc::new(CrashingCatalog(process.catalog.clone(), crash_plan)),
+        ..process.executor()
+    };
+    for _ in 0..3 {
+        assert!(interrupted.run(&name(), STREAM).await.is_err());
+    }
+    let stream = process.stream();
+    let running = &stream.running_reshard().expect("a reshard").running;
+    assert_eq!(running.len(), 2 * RESHARD_BATCH_OPERATIONS_MAX);
+    let mut closed = 0;
+    for shard in stream.shards.values() {
+        let facts = process.shards.facts(ShardTarget::of(&stream, shard)).await;
+        let phase = facts.expect("read").map(|it| it.phase);
+        closed += usize::from(phase == Some(ShardPhase::Closed));
+    }
+    assert_eq!(closed, RESHARD_BATCH_OPERATIONS_MAX);
+    process.executor().run(&name(), STREAM).await.expect("done");
+    check_stable(&process, 160).await;
 }
 
 #[tokio::test]

@@ -14,6 +14,7 @@
 
 mod executor;
 mod failpoints;
+mod operation;
 mod replacement;
 
 #[cfg(test)]

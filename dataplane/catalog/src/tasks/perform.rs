@@ -17,7 +17,7 @@ use crate::CatalogError;
 use crate::resharding::{Executor, ReshardError};
 
 /// Logs of a stream that are created concurrently. Their writes share group commits.
-const CONCURRENT_CREATIONS_MAX: usize = 64;
+const CONCURRENT_CREATIONS_MAX: usize = 256;
 /// Logs of a stream that are deleted concurrently. Each one causes disk writes of its own.
 const CONCURRENT_DELETIONS_MAX: usize = 4;
 

@@ -8,6 +8,7 @@
 //!
 //! The only state is in the catalog and in the shards' own logs. After a crash, the executor therefore just asks for
 //! the next step again; after the last step there is none. Operations on different shards run at the same time.
+//! Only the oldest batch of them closes its parents, while the next batch begins and creates its logs.
 //!
 //! **Invariant:** operations are planned for `Open` shards only, and each shard is in at most one operation.
 
@@ -16,8 +17,8 @@ mod operation;
 mod step;
 mod uniform;
 
-pub use operation::{Operation, next_operations};
-pub use step::{ShardFacts, Step, next_steps};
+pub use operation::{Operation, next_batch, next_operations};
+pub use step::{ShardFacts, Step, last_arrival, next_steps};
 
 #[cfg(test)]
 mod reshard_test;

@@ -3,9 +3,12 @@
 use std::num::NonZeroU32;
 
 use super::{boundaries, uniform};
-use crate::catalog::{Reshard, ReshardKind, ReshardStatus, ShardStatus, Stream};
-use crate::quota::{OPEN_SHARDS_MAX, RESHARD_CHILDREN_AT_ONCE_MAX, RESHARD_OPERATIONS_AT_ONCE_MAX};
+use crate::catalog::{Reshard, ReshardKind, ReshardStatus, RunningOperation, ShardStatus, Stream};
+use crate::quota::{OPEN_SHARDS_MAX, RESHARD_BATCH_CHILDREN_MAX, RESHARD_BATCH_OPERATIONS_MAX};
 use crate::{HashKey, ShardId};
+
+/// One batch closes its parents while the next one is prepared.
+const RUNNING_BATCHES_MAX: usize = 2;
 
 /// A split or merge of open shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +107,19 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
     }
 }
 
+/// The running operations whose parents may be closed now: the oldest ones. An operation stays in the batch until it is
+/// finished, so no restart or failed commit lets more puts wait.
+pub fn next_batch(reshard: &Reshard) -> &[RunningOperation] {
+    let mut children = 0;
+    let oldest = reshard.running.iter().take(RESHARD_BATCH_OPERATIONS_MAX);
+    let batch = oldest.take_while(|operation| {
+        let is_first = children == 0;
+        children += operation.children.len();
+        is_first || children <= RESHARD_BATCH_CHILDREN_MAX
+    });
+    &reshard.running[..batch.count()]
+}
+
 /// The first operations whose parents are in no running one, within the limits on concurrent operations.
 fn startable(
     stream: &Stream,
@@ -114,13 +130,14 @@ fn startable(
         let shard = stream.shards.get(&id);
         shard.is_some_and(|it| it.status == ShardStatus::Open)
     };
+    let operations_max = RUNNING_BATCHES_MAX * RESHARD_BATCH_OPERATIONS_MAX;
     let mut children: usize = reshard.running.iter().map(|it| it.children.len()).sum();
     operations
         .filter(|operation| operation.parents().all(is_free))
-        .take(RESHARD_OPERATIONS_AT_ONCE_MAX.saturating_sub(reshard.running.len()))
+        .take(operations_max.saturating_sub(reshard.running.len()))
         .take_while(|operation| {
             children += operation.child_count();
-            children <= RESHARD_CHILDREN_AT_ONCE_MAX
+            children <= RUNNING_BATCHES_MAX * RESHARD_BATCH_CHILDREN_MAX
         })
         .collect()
 }

@@ -11,13 +11,22 @@ use proptest::prelude::*;
 use super::*;
 use crate::catalog::test_fixture::{Catalog, name};
 use crate::catalog::{
-    BeginOperations, FinishOperations, NewOperation, SetShardBoundaries, ShardStatus,
+    BeginOperations, FinishOperations, FinishedOperation, NewOperation, SetShardBoundaries,
+    ShardStatus,
 };
-use crate::quota::{Limits, RESHARD_CHILDREN_AT_ONCE_MAX, RESHARD_OPERATIONS_AT_ONCE_MAX};
+use crate::quota::{Limits, RESHARD_BATCH_CHILDREN_MAX, RESHARD_BATCH_OPERATIONS_MAX};
 use crate::shard_state::Applied;
 use crate::{
     HashKey, HashKeyRange, SequenceNumber, ShardCommand, ShardPhase, ShardState, ShardUid,
 };
+
+/// What an executor can do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Action {
+    Begin(Vec<Operation>),
+    Log(Step),
+    Finish(Vec<FinishedOperation>),
+}
 
 /// A catalog, the shards' logs, and the acknowledged records of each key.
 struct Simulation {
@@ -64,48 +73,67 @@ impl Simulation {
         self.catalog.apply(change).unwrap();
     }
 
-    fn steps(&self) -> Vec<Step> {
+    /// Those of all running operations, as an earlier release executes them. A batch is a part of them.
+    fn steps(&self) -> Vec<Action> {
         let stream = self.catalog.stream("s");
         let Some(reshard) = stream.running_reshard() else {
             return Vec::new();
         };
-        next_steps(stream, reshard, |uid| {
+        let facts = |uid| {
             self.logs.get(&uid).map(|log| ShardFacts {
                 phase: log.phase,
                 last_arrival: log.last_arrival,
             })
-        })
+        };
+        let mut actions = Vec::new();
+        for operation in &reshard.running {
+            let steps = next_steps(stream, operation, facts);
+            if steps.is_empty() {
+                actions.push(Action::Finish(vec![FinishedOperation {
+                    epoch: operation.epoch,
+                    last_arrival: last_arrival(stream, operation, facts),
+                }]));
+            }
+            actions.extend(steps.into_iter().map(Action::Log));
+        }
+        let to_begin = next_operations(stream, reshard);
+        if !to_begin.is_empty() {
+            actions.push(Action::Begin(to_begin));
+        } else if actions.is_empty() {
+            actions.push(Action::Finish(Vec::new()));
+        }
+        actions
     }
 
     /// Executes one step. Steps of an outdated plan may be refused, and must then have no effect.
-    fn execute(&mut self, step: &Step) {
+    fn execute(&mut self, step: &Action) {
         match step {
-            Step::Begin(operations) => self.begin(operations),
-            Step::CreateLog { uid, .. } => {
+            Action::Begin(operations) => self.begin(operations),
+            Action::Log(Step::CreateLog { uid, .. }) => {
                 self.logs
                     .entry(*uid)
                     .or_insert_with(|| ShardState::new(ShardPhase::AwaitingActivation));
             }
-            Step::Close {
+            Action::Log(Step::Close {
                 uid,
                 epoch,
                 children,
                 ..
-            } => {
+            }) => {
                 let command = ShardCommand::Close {
                     epoch: *epoch,
                     children: children.clone(),
                 };
                 let _ = self.logs.get_mut(uid).unwrap().apply(&command);
             }
-            Step::Activate { uid, epoch, .. } => {
+            Action::Log(Step::Activate { uid, epoch, .. }) => {
                 let _ = self
                     .logs
                     .get_mut(uid)
                     .unwrap()
                     .apply(&ShardCommand::Activate { epoch: *epoch });
             }
-            Step::Finish(finished) => {
+            Action::Finish(finished) => {
                 let stream = self.catalog.stream("s");
                 let (uid, reshard) = (stream.uid, stream.reshards.get_max().unwrap().0);
                 let finish = FinishOperations {
@@ -251,12 +279,12 @@ fn the_steps_of_a_split_have_the_order_that_loses_no_records() {
         if steps.is_empty() {
             break;
         }
-        let kind = |step: &Step| match step {
-            Step::Begin(_) => "begin",
-            Step::CreateLog { .. } => "create log",
-            Step::Close { .. } => "close",
-            Step::Activate { .. } => "activate",
-            Step::Finish(_) => "finish",
+        let kind = |step: &Action| match step {
+            Action::Begin(_) => "begin",
+            Action::Log(Step::CreateLog { .. }) => "create log",
+            Action::Log(Step::Close { .. }) => "close",
+            Action::Log(Step::Activate { .. }) => "activate",
+            Action::Finish(_) => "finish",
         };
         order.push(steps.iter().map(kind).collect::<Vec<_>>());
         for step in steps {
@@ -285,40 +313,23 @@ fn repeated_calls_return_the_same_steps_and_none_after_the_last() {
 }
 
 #[test]
-fn the_children_of_concurrent_operations_are_limited() {
-    let mut simulation = Simulation::new(4);
-    simulation.begin_boundaries(64);
-    let steps = simulation.steps();
-    simulation.execute(&steps[0]);
-    let steps = simulation.steps();
-    assert!(
-        steps
-            .iter()
-            .all(|step| matches!(step, Step::CreateLog { .. }))
-    );
-    assert_eq!(steps.len(), RESHARD_CHILDREN_AT_ONCE_MAX);
-    simulation.complete();
-    assert_eq!(simulation.catalog.stream("s").shards.len(), 4 + 64);
-}
-
-#[test]
-fn concurrent_operations_are_limited() {
-    let mut simulation = Simulation::new(40);
-    simulation.catalog.begin_scaling("s", 80);
-    let steps = simulation.steps();
-    simulation.execute(&steps[0]);
-    let running = simulation
-        .catalog
-        .stream("s")
-        .running_reshard()
-        .unwrap()
-        .running
-        .len();
-    assert_eq!(running, RESHARD_OPERATIONS_AT_ONCE_MAX);
-    assert!(
-        simulation
-            .steps()
-            .iter()
-            .all(|step| !matches!(step, Step::Begin(_)))
-    );
+fn two_batches_run_and_the_older_one_is_next() {
+    for (shards, target, batch_size) in [
+        (16, 256, RESHARD_BATCH_CHILDREN_MAX / 16),
+        (128, 256, RESHARD_BATCH_OPERATIONS_MAX),
+        (256, 128, RESHARD_BATCH_OPERATIONS_MAX),
+    ] {
+        let mut simulation = Simulation::new(shards);
+        simulation.begin_boundaries(target);
+        let steps = simulation.steps();
+        simulation.execute(&steps[0]);
+        let stream = simulation.catalog.stream("s");
+        let reshard = stream.running_reshard().unwrap();
+        assert_eq!(reshard.running.len(), 2 * batch_size);
+        assert_eq!(next_batch(reshard), &reshard.running[..batch_size]);
+        assert_eq!(next_operations(stream, reshard), []);
+        simulation.complete();
+        let all_shards = simulation.catalog.stream("s").shards.len();
+        assert_eq!(all_shards, (shards + target) as usize);
+    }
 }

@@ -1,7 +1,6 @@
-//! Computes the next steps of a reshard from the catalog and the state of the shards.
+//! Computes the next steps of a split or merge from the catalog and the state of the shards.
 
-use super::{Operation, next_operations};
-use crate::catalog::{FinishedOperation, Reshard, RunningOperation, Shard, Stream};
+use crate::catalog::{RunningOperation, Shard, Stream};
 use crate::{ShardId, ShardPhase, ShardUid, Timestamp};
 
 /// The state of a shard, from its log.
@@ -12,11 +11,9 @@ pub struct ShardFacts {
     pub last_arrival: Timestamp,
 }
 
-/// A step of a reshard. All steps that are returned together can run at the same time. Each can be repeated safely.
+/// A command to the log of a shard. All steps that are returned together can run at the same time. Each can be repeated safely.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Commit [`crate::catalog::BeginOperations`] with new IDs for the children.
-    Begin(Vec<Operation>),
     /// Create a child's log in the phase `AwaitingActivation`.
     CreateLog { shard: ShardId, uid: ShardUid },
     /// Commit a `Close` command in a parent's log.
@@ -35,51 +32,39 @@ pub enum Step {
         /// The epoch of the operation.
         epoch: u64,
     },
-    /// Commit [`crate::catalog::FinishOperations`].
-    Finish(Vec<FinishedOperation>),
 }
 
-/// Returns the next steps of a running reshard. `facts` returns the state of a shard, or `None` if its log does not
-/// exist. Without further steps, the reshard is complete or no longer in the catalog.
-pub fn next_steps(
-    stream: &Stream,
-    reshard: &Reshard,
-    facts: impl Fn(ShardUid) -> Option<ShardFacts>,
-) -> Vec<Step> {
-    let mut steps = Vec::new();
-    let mut finished = Vec::new();
-    for operation in &reshard.running {
-        let of_operation = steps_of(stream, operation, &facts);
-        if of_operation.is_empty() {
-            let last_arrivals = members(stream, &operation.parents)
-                .filter_map(|it| facts(it.uid))
-                .map(|it| it.last_arrival);
-            finished.push(FinishedOperation {
-                epoch: operation.epoch,
-                last_arrival: last_arrivals.max().unwrap_or(Timestamp::EPOCH),
-            });
+impl Step {
+    /// The shard whose log the step changes.
+    pub const fn shard(&self) -> ShardId {
+        match *self {
+            Self::CreateLog { shard, .. }
+            | Self::Close { shard, .. }
+            | Self::Activate { shard, .. } => shard,
         }
-        steps.extend(of_operation);
     }
-    let to_begin = next_operations(stream, reshard);
-    // If the catalog is derived from the shards' own state, the last operation may be complete before the reshard is
-    // marked as done.
-    let is_over = reshard.running.is_empty() && to_begin.is_empty();
-    if !finished.is_empty() || is_over {
-        steps.push(Step::Finish(finished));
-    }
-    if !to_begin.is_empty() {
-        steps.push(Step::Begin(to_begin));
-    }
-    steps
 }
 
-/// Each kind of step starts after the previous kind is complete: create the children's logs, close the parents,
-/// activate the children.
-fn steps_of(
+/// When the last record of the operation's parents arrived. It is final once they are closed.
+pub fn last_arrival(
     stream: &Stream,
     operation: &RunningOperation,
-    facts: &impl Fn(ShardUid) -> Option<ShardFacts>,
+    facts: impl Fn(ShardUid) -> Option<ShardFacts>,
+) -> Timestamp {
+    let parents = members(stream, &operation.parents).filter_map(|it| facts(it.uid));
+    let last_arrivals = parents.map(|it| it.last_arrival);
+    last_arrivals.max().unwrap_or(Timestamp::EPOCH)
+}
+
+/// Returns the next steps of an operation. `facts` returns the state of a shard, or `None` if its log does not exist.
+/// Without further steps, the catalog can finish the operation.
+///
+/// Each kind of step starts after the previous kind is complete: create the children's logs, close the parents,
+/// activate the children.
+pub fn next_steps(
+    stream: &Stream,
+    operation: &RunningOperation,
+    facts: impl Fn(ShardUid) -> Option<ShardFacts>,
 ) -> Vec<Step> {
     let epoch = operation.epoch;
     let create: Vec<_> = members(stream, &operation.children)

@@ -284,7 +284,11 @@ fn a_reshard_without_changes_completes_at_once() {
 fn doubling_64_shards_takes_few_rounds_and_only_splits() {
     let mut catalog = Catalog::with_stream(64);
     catalog.apply(update(128)).unwrap();
-    assert_eq!(catalog.complete_reshard("s"), 4, "16 operations per round");
+    assert_eq!(
+        catalog.complete_reshard("s"),
+        1,
+        "64 operations run at a time"
+    );
     let reshard = catalog.stream("s").reshards.get_max().unwrap().1.clone();
     assert_eq!(reshard.operations_done, 64);
 }

@@ -4,7 +4,7 @@ use super::resharding::update;
 use crate::catalog::test_fixture::{Catalog, name};
 use crate::catalog::*;
 use crate::quota::{Limits, OPEN_SHARDS_MAX};
-use crate::reshard::{Step, next_steps};
+use crate::reshard::next_operations;
 
 const MILLION: u32 = 1_000_000;
 
@@ -69,6 +69,5 @@ fn a_stored_reshard_beyond_the_limit_ends() {
     let stream = catalog.stream("s");
     let mut stored = Reshard::clone(stream.running_reshard().unwrap());
     stored.kind = ReshardKind::Uniform { target: MILLION };
-    let steps = next_steps(stream, &stored, |_| None);
-    assert_eq!(steps, [Step::Finish(Vec::new())]);
+    assert_eq!(next_operations(stream, &stored), []);
 }

@@ -6,6 +6,9 @@ use anabranch_domain::catalog::{
 
 use super::{EventMessage, Severity};
 
+/// Operations of one step that get an event each.
+const SEPARATE_EVENTS_MAX: usize = 4;
+
 /// Events for what changed between two versions of a stream. Operations that started and finished in between are not
 /// reported.
 pub fn reshard_events(before: Option<&Stream>, after: &Stream) -> Vec<(ReshardId, EventMessage)> {
@@ -39,24 +42,24 @@ fn step_events(previous: Option<&Reshard>, now: &Reshard) -> Vec<EventMessage> {
     let known = |epoch| {
         previous.is_some_and(|previous| previous.running.iter().any(|it| it.epoch == epoch))
     };
-    for started in now.running.iter().filter(|it| !known(it.epoch)) {
-        let (reason, text) = operation(started);
-        events.push(normal(reason, &format!("Begin {}", started.epoch), text));
-    }
+    let started: Vec<_> = now.running.iter().filter(|it| !known(it.epoch)).collect();
+    let (merges, splits): (Vec<_>, Vec<_>) =
+        started.into_iter().partition(|it| it.parents.len() > 1);
+    events.extend(operation_events(&splits, "Splitting", "Begin", |it| {
+        format!("splitting {} into {}", ids(&it.parents), ids(&it.children))
+    }));
+    events.extend(operation_events(&merges, "Merging", "Begin", |it| {
+        format!("merging {} into {}", ids(&it.parents), ids(&it.children))
+    }));
     let is_running = |epoch| now.running.iter().any(|it| it.epoch == epoch);
     let finished = previous.iter().flat_map(|previous| &previous.running);
-    for finished in finished.filter(|it| !is_running(it.epoch)) {
-        let text = format!(
-            "{} replaced {}",
-            ids(&finished.children),
-            ids(&finished.parents)
-        );
-        events.push(normal(
-            "ShardsReplaced",
-            &format!("Finish {}", finished.epoch),
-            text,
-        ));
-    }
+    let finished: Vec<_> = finished.filter(|it| !is_running(it.epoch)).collect();
+    events.extend(operation_events(
+        &finished,
+        "ShardsReplaced",
+        "Finish",
+        |it| format!("{} replaced {}", ids(&it.children), ids(&it.parents)),
+    ));
     let is_done = |reshard: &Reshard| reshard.status != ReshardStatus::Running;
     if is_done(now) && !previous.is_some_and(is_done) {
         let text = format!("finished {} splits and merges", now.operations_done);
@@ -93,12 +96,22 @@ fn description(reshard: &Reshard) -> String {
     format!("{what}: {}", reshard.reason)
 }
 
-fn operation(started: &RunningOperation) -> (&'static str, String) {
-    let (parents, children) = (ids(&started.parents), ids(&started.children));
-    if started.parents.len() > 1 {
-        ("Merging", format!("merging {parents} into {children}"))
-    } else {
-        ("Splitting", format!("splitting {parents} into {children}"))
+/// An event for each operation, or one for all if they are many: each event is a write to the API server.
+fn operation_events(
+    operations: &[&RunningOperation],
+    reason: &str,
+    action: &str,
+    text: impl Fn(&RunningOperation) -> String,
+) -> Vec<EventMessage> {
+    let event = |it: &RunningOperation, text: String| {
+        normal(reason, &format!("{action} {}", it.epoch), text)
+    };
+    match operations {
+        [first, others @ ..] if operations.len() > SEPARATE_EVENTS_MAX => {
+            let text = format!("{}, and {} more like it", text(first), others.len());
+            vec![event(first, text)]
+        }
+        _ => operations.iter().map(|it| event(it, text(it))).collect(),
     }
 }
 
@@ -159,6 +172,23 @@ mod tests {
             .into_iter()
             .map(|(_, it)| format!("{}: {}", it.reason, it.text))
             .collect()
+    }
+
+    #[test]
+    fn many_operations_share_one_event() {
+        let operations = (1..=5).map(|epoch| RunningOperation {
+            epoch,
+            parents: Vec::new(),
+            children: Vec::new(),
+        });
+        let operations: Vec<_> = operations.collect();
+        let texts = |count: usize| -> Vec<_> {
+            let some: Vec<_> = operations.iter().take(count).collect();
+            let events = operation_events(&some, "Splitting", "Begin", |it| it.epoch.to_string());
+            events.into_iter().map(|it| it.text).collect()
+        };
+        assert_eq!(texts(4), ["1", "2", "3", "4"]);
+        assert_eq!(texts(5), ["1, and 4 more like it"]);
     }
 
     #[test]

@@ -299,11 +299,6 @@ impl Namespace {
         }
         let logs = tasks.run_backup(backup, &remote, &known_addresses, &guarded);
         let (health, disks) = tasks.monitor_pods(&catalog, &remote, known_addresses, reports);
-        let executor = Executor {
-            catalog: Arc::clone(&catalog) as Arc<dyn Catalog>,
-            logs,
-            entropy: Arc::clone(&entropy),
-        };
         let replicas = ReplicaController::new(
             Arc::clone(&catalog),
             Arc::clone(&remote),
@@ -312,7 +307,6 @@ impl Namespace {
             settings.leadership_delay(),
         );
         tasks.spawn("replica controller", replicas.run());
-        tasks.run_stream_tasks(Reconciler::new(executor, guarded), &failures);
         let pools = PoolController::new(
             client.clone(),
             self.name.clone(),
@@ -324,6 +318,12 @@ impl Namespace {
             settings.pool_timeouts(),
             metrics.pools.clone(),
         );
+        let executor = Executor {
+            catalog: Arc::clone(&pools.placing_catalog) as Arc<dyn Catalog>,
+            logs,
+            entropy: Arc::clone(&entropy),
+        };
+        tasks.run_stream_tasks(Reconciler::new(executor, guarded), &failures);
         let (consumer_lags, lags_for_scaling) =
             tasks.monitor_consumers(&catalog, &remote, &clock, metrics.consumers.clone());
         let pipes = self.pipes(metrics.pipes.clone(), &consumer_lags);

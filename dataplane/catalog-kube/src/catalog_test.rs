@@ -466,6 +466,7 @@ async fn the_health_of_a_shard_makes_no_snapshot_and_ends_with_its_stream() {
         stream: stream.name.clone(),
         shard: *shard,
         leader: "p-0".parse().ok(),
+        voters: Vec::new(),
         conditions: vec![ConditionUpdate::holds(
             ConditionType::Ready,
             Reason::AsExpected,
@@ -574,3 +575,6 @@ mod import;
 
 #[path = "queues_test.rs"]
 mod queues;
+
+#[path = "reshard_writes_test.rs"]
+mod reshard_writes;

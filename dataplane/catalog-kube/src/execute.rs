@@ -75,7 +75,7 @@ impl Shared {
         Ok(())
     }
 
-    /// For the shards of a stream that no process sees yet.
+    /// For the shards of a stream that no process sees yet, and for reports.
     pub(crate) async fn execute_in_any_order(
         &self,
         mut planned: Planned,

@@ -1,5 +1,6 @@
 //! The names of the objects that a change writes to.
 
+use anabranch_crds::shard::ShardPhase;
 use anabranch_domain::StreamName;
 use anabranch_domain::catalog::Queue;
 use kube::ResourceExt;
@@ -52,6 +53,12 @@ impl Names for KnownNames<'_> {
 
     fn queue(&self, queue: &Queue) -> String {
         self.view.objects.queues.object_name(queue)
+    }
+
+    fn is_shown_as_open(&self, shard: &str) -> bool {
+        let object = self.view.objects.shards.get(shard);
+        let status = object.and_then(|it| it.status.as_ref());
+        status.is_some_and(|it| it.phase == ShardPhase::Open)
     }
 
     fn has_account(&self) -> bool {

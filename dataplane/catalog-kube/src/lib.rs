@@ -43,6 +43,7 @@ mod scaling;
 mod secrets;
 mod shard_health;
 mod shard_limits;
+mod shard_phases;
 mod token_review;
 mod watch_objects;
 mod writes;
@@ -84,7 +85,7 @@ pub use pod_addresses::follow_pod_addresses;
 pub use queues::{QueueObject, QueueStanding};
 pub use recover::{ShardObjects, ShardOrigin};
 pub use release_tls::follow_tls_removal;
-pub use replicas::{Assignment, VoterReport};
+pub use replicas::{Assignment, Placements, VoterReport};
 pub use restore::Restored;
 pub use secrets::{LabelledSecret, fill_secret, follow_secret, follow_secrets};
 pub use shard_health::{HEALTH_WRITES_MAX, ShardHealthUpdate};
@@ -228,6 +229,28 @@ impl KubernetesCatalog {
     /// Whether the snapshot is usable: all kinds were listed, or the state cache was loaded.
     pub fn is_synced(&self) -> bool {
         *self.shared.synced.borrow()
+    }
+
+    /// Commits a change, and creates its new shards with their `placements`. Runs it in a task, so that all of its writes
+    /// are made even if the caller drops the future.
+    pub fn commit_placed(
+        &self,
+        change: Change,
+        placements: Placements,
+    ) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
+        let shared = Arc::clone(&self.shared);
+        let task = tokio::spawn(async move { shared.change(change, placements).await });
+        Box::pin(async move {
+            match task.await {
+                Ok(outcome) => outcome,
+                Err(failure) if failure.is_panic() => {
+                    std::panic::resume_unwind(failure.into_panic())
+                }
+                Err(_) => Err(CatalogError::Unavailable(
+                    "the process is stopping".to_owned(),
+                )),
+            }
+        })
     }
 
     /// Whether the `DataStream` object owns its stream name. Of several objects with the same name, the oldest one
@@ -394,10 +417,15 @@ impl Shared {
         self.version.send_replace(version);
     }
 
-    async fn change(&self, change: Change) -> Result<Arc<Snapshot>, CatalogError> {
+    async fn change(
+        &self,
+        change: Change,
+        placements: Placements,
+    ) -> Result<Arc<Snapshot>, CatalogError> {
         let _guard = self.write_lock.lock().await;
         for _ in 0..CONFLICTS_MAX {
-            let planned = self.plan(&change)?;
+            let mut planned = self.plan(&change)?;
+            replicas::place_new_shards(&mut planned.writes, &placements);
             match self.execute_in_stages(planned).await {
                 Ok(()) => return Ok(self.newest.load_full()),
                 Err(WriteError::Conflict) => {
@@ -467,21 +495,8 @@ impl Catalog for KubernetesCatalog {
         self.shared.newest.load_full()
     }
 
-    /// Runs the change in a task, so that all of its writes are made even if the caller drops the future.
     fn commit(&self, change: Change) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
-        let shared = Arc::clone(&self.shared);
-        let task = tokio::spawn(async move { shared.change(change).await });
-        Box::pin(async move {
-            match task.await {
-                Ok(outcome) => outcome,
-                Err(failure) if failure.is_panic() => {
-                    std::panic::resume_unwind(failure.into_panic())
-                }
-                Err(_) => Err(CatalogError::Unavailable(
-                    "the process is stopping".to_owned(),
-                )),
-            }
-        })
+        self.commit_placed(change, Placements::new())
     }
 
     fn subscribe(&self) -> watch::Receiver<u64> {

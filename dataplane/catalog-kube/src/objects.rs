@@ -126,7 +126,7 @@ impl Objects {
             Event::Stream(change) => apply(&mut self.streams, change, ResourceExt::name_any),
             Event::Shard(change) => {
                 let is_only_health = matches!(&change, Change::Applied(after)
-                    if (self.shards.get(&after.name_any())).is_some_and(|it| differs_only_in_health(it, after)));
+                    if (self.shards.get(&after.name_any())).is_some_and(|it| differs_only_in_health(self, it, after)));
                 let mut touched = self.shards.apply(change, |shard| &shard.spec.stream);
                 touched.retain(|_| !is_only_health);
                 touched

@@ -51,6 +51,10 @@ impl Names for PlainNames {
         queue.name.to_string()
     }
 
+    fn is_shown_as_open(&self, _: &str) -> bool {
+        false
+    }
+
     fn has_account(&self) -> bool {
         false
     }

@@ -15,6 +15,7 @@ use super::{KnownNames, KubernetesCatalog, View, accepted_number, projection, re
 use crate::adopt_orphans::is_created_for;
 use crate::client::Planned;
 use crate::merge_patch::merge_patch;
+use crate::shard_phases::parents_closed_at;
 use crate::writes::{Kind, Names as _, Verb, Write, shard_object};
 
 /// Velero puts this label on everything that it restores.
@@ -127,7 +128,10 @@ fn shard_objects(view: &View, object: &DataStream) -> Option<ShardObjects> {
             return None;
         }
         found.are_own |= is_created_for(shard, object);
-        found.shards.push(projection::stored_shard(shard).ok()?);
+        let mut stored = projection::stored_shard(shard).ok()?;
+        // The status of a child follows the closing of its parents.
+        stored.opened_at = (stored.opened_at).or_else(|| parents_closed_at(&view.objects, shard));
+        found.shards.push(stored);
     }
     found.shards.sort_by_key(|shard| shard.id);
     Some(found)

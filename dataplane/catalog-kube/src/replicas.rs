@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anabranch_catalog::CatalogError;
-use anabranch_domain::{PodName, ShardId, StreamName};
+use anabranch_domain::{PodName, ShardId, ShardUid, StreamName};
 use kube::ResourceExt as _;
 use serde_json::json;
 
@@ -14,6 +14,26 @@ use crate::{KubernetesCatalog, View, writes};
 
 /// For each call, so that a large stream does not delay the reconcile of the others.
 const POOL_CHANGES_MAX: usize = 100;
+
+/// The pods of shards that have no object yet.
+pub type Placements = HashMap<ShardUid, Vec<PodName>>;
+
+/// Adds the pods to the creations among `writes`.
+pub(crate) fn place_new_shards(writes: &mut [Write], placements: &Placements) {
+    for write in writes
+        .iter_mut()
+        .filter(|it| it.kind == writes::Kind::Shard)
+    {
+        let Verb::Create(object) = &mut write.verb else {
+            continue;
+        };
+        let uid = object["spec"]["uid"].as_str();
+        let uid = uid.and_then(|text| text.parse::<ShardUid>().ok());
+        if let Some(pods) = uid.and_then(|uid| placements.get(&uid)) {
+            object["spec"]["replicas"] = json!(pods);
+        }
+    }
+}
 
 /// A change of the pods of a shard.
 #[derive(Debug, Clone, Copy)]
@@ -43,6 +63,15 @@ impl VoterReport {
         }
         let mut patch = json!({ "voters": self.voters });
         if status.is_none_or(|status| status.conditions.is_empty()) {
+            let assigned = &known.spec.replicas;
+            let is_assigned = |pod: &PodName| assigned.iter().any(|it| it == pod.as_str());
+            // The first report of its health writes them too.
+            if status.is_none_or(|status| status.voters.is_empty())
+                && self.voters.len() == assigned.len()
+                && self.voters.iter().all(is_assigned)
+            {
+                return None;
+            }
             patch["leader"] = json!(self.leader);
         }
         Some(status_write(view, known, &patch))

@@ -1,12 +1,12 @@
 //! Computes the writes to custom resources that lead from one snapshot to the next, in order. Pure.
 //!
 //! A gateway writes desired state (specs), and the operator writes actual state (statuses, shards); see ADR 2.
-//! **Invariant:** all writes for child shards come before the writes that close their parents, because closing a parent
-//! opens its children.
+//! **Invariant:** all writes to the specs of child shards come before the writes that close their parents, because closing
+//! a parent opens its children.
 
 use anabranch_domain::catalog::{
-    Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, Shard,
-    ShardStatus, Snapshot, Stream, StreamStatus,
+    Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, ReshardStatus,
+    Shard, ShardStatus, Snapshot, Stream, StreamStatus,
 };
 use anabranch_domain::{ConsumerArn, ConsumerName, StreamName, StreamUid};
 use serde_json::{Value, json};
@@ -71,6 +71,8 @@ pub(crate) trait Names {
     /// Whether the `ConfigMap` with the account settings exists.
     fn has_account(&self) -> bool;
     fn pool(&self, stream: &str) -> String;
+    /// Whether the status of a `Shard` object has the phase `Open`.
+    fn is_shown_as_open(&self, shard: &str) -> bool;
 }
 
 /// The name of a new `Shard` object.
@@ -335,8 +337,9 @@ impl<'a> Planner<'a> {
                 self.patch(Kind::Shard, &object, &stream, spec);
                 // The complete status instead of a difference: the phase is derived from other objects, so the stored
                 // one may be outdated.
-                let status = (rendering::shard_status(old) != rendering::shard_status(new))
-                    .then(|| rendering::shard_status(new));
+                let is_due = !self.is_phase_deferred(name, new)
+                    && rendering::shard_status(old) != rendering::shard_status(new);
+                let status = is_due.then(|| rendering::shard_status(new));
                 self.patch_status(Kind::Shard, &object, &stream, status);
             }
             (Some(old), None) => {
@@ -344,6 +347,28 @@ impl<'a> Planner<'a> {
                 self.push(Kind::Shard, object, &stream, Verb::Delete);
             }
             (None, None) => {}
+        }
+    }
+
+    /// A running reshard writes only the closing of a shard. See [`crate::shard_phases`].
+    fn is_phase_deferred(&self, name: &StreamName, shard: &Shard) -> bool {
+        let before = self.streams(name).0.filter(|it| it.is_serving());
+        shard.status.is_routable() && before.is_some_and(|it| it.running_reshard().is_some())
+    }
+
+    /// Whoever sees that a reshard is done finds the status of each new shard.
+    fn write_deferred_phases(&mut self, name: &StreamName) {
+        let stream = self.names.stream(name);
+        let Some(after) = self.streams(name).1 else {
+            return;
+        };
+        let shards = after.shards.values();
+        for shard in shards.filter(|it| it.status == ShardStatus::Open) {
+            let object = shard_object(&stream, shard);
+            if !self.names.is_shown_as_open(&object) {
+                let status = Some(rendering::shard_status(shard));
+                self.patch_status(Kind::Shard, &object, &stream, status);
+            }
         }
     }
 
@@ -380,6 +405,9 @@ impl<'a> Planner<'a> {
                 self.patch_status(Kind::Reshard, &object, &stream, status);
             }
             (Some(old), Some(new)) => {
+                if old.status == ReshardStatus::Running && new.status != old.status {
+                    self.write_deferred_phases(name);
+                }
                 let (old, new) = (
                     rendering::reshard_status(old),
                     rendering::reshard_status(new),

@@ -97,6 +97,7 @@ impl HealthPublisher {
             result = result.and(written.await);
         }
         result = result.and(self.catalog.clear_health_of_retained_shards().await);
+        result = result.and(self.catalog.report_sealing_shards(SystemClock.now()).await);
         Ok(result?)
     }
 
@@ -122,10 +123,13 @@ impl HealthPublisher {
 /// `None` during an election, so that a change of the leader is one write.
 fn update(shard: &ObservedShard, factor: u32) -> Option<ShardHealthUpdate> {
     let is_settled = shard.health.writes < Writes::NoLeader || shard.is_unavailable();
+    let voters = shard.health.voters.iter().map(|it| it.pod.clone());
+    let are_observed = shard.health.leader.is_some() && shard.health.is_fully_replicated();
     is_settled.then(|| ShardHealthUpdate {
         stream: shard.stream.clone(),
         shard: shard.shard.id,
         leader: shard.health.leader.clone(),
+        voters: voters.filter(|_| are_observed).collect(),
         conditions: of_shard(shard, factor),
     })
 }
@@ -150,6 +154,9 @@ fn difference(status: &ShardStatus, update: &ShardHealthUpdate) -> Option<Differ
     let leader = update.leader.as_ref().map(PodName::as_str);
     if was_ready == ConditionStatus::True && ready.status != was_ready {
         Some(Difference::Outage)
+    } else if status.conditions.is_empty() && update.conditions.len() == 1 {
+        // A replica of a new shard is late. Within seconds it has caught up, or its fault has lasted.
+        None
     } else if was_ready != ready.status || status.leader.as_deref() != leader {
         Some(Difference::Availability)
     } else {

@@ -3,6 +3,7 @@
 
 mod apply;
 mod candidates;
+mod children;
 mod claim_writes;
 mod claims;
 mod free_capacity;

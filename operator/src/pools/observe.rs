@@ -187,6 +187,10 @@ fn placed_shard(it: PoolShard, of: Option<&PoolStream<'_>>, load: u64) -> Option
     if known.is_none() && it.shard.parent.is_some() && it.shard.replicas.is_empty() {
         return None;
     }
+    // Such a child can have pods. The planned replicas of its reshard count it already.
+    let is_beginning = it.shard.parent.is_some()
+        && it.voters.is_empty()
+        && stream.is_some_and(|(stream, _)| stream.running_reshard().is_some());
     Some(PlacedShard {
         shard: it.shard.uid,
         factor: of.map_or(assigned_count, |of| of.factor),
@@ -200,6 +204,7 @@ fn placed_shard(it: PoolShard, of: Option<&PoolStream<'_>>, load: u64) -> Option
         occupancy: match known {
             Some((.., occupancy)) => occupancy,
             None if it.is_closed => Occupancy::Closed,
+            None if is_beginning => Occupancy::Temporary,
             None => Occupancy::Open,
         },
         replicas: it.shard.replicas,

@@ -24,6 +24,8 @@ pub(super) struct Plan {
     pub(super) replacement: Replacement,
     /// Present if the pool is to be deleted, with the claims of these pods.
     pub(super) retired_pods: Option<Vec<PodName>>,
+    /// What the placements are based on.
+    pub(super) pool: Pool,
 }
 
 /// Moves in a pool, for its status and metrics.
@@ -186,5 +188,6 @@ pub(super) fn plan(
             .collect(),
         replacement,
         retired_pods,
+        pool,
     }
 }

@@ -22,6 +22,7 @@ use serde_json::Value;
 use tracing::{info, warn};
 
 use super::candidates::{ObservedPods, PodHealthTracker, foreign_candidates};
+use super::children::{PlacingCatalog, ReconciledPools};
 use super::claim_writes::LISTING_STREAMS;
 use super::free_capacity::FreeCapacity;
 use super::metrics::PoolMetrics;
@@ -76,6 +77,7 @@ pub struct PoolController {
     pub timeouts: PoolTimeouts,
     pub metrics: PoolMetrics,
     pub free_capacity: Arc<FreeCapacity>,
+    pub placing_catalog: Arc<PlacingCatalog>,
     pod_health: Mutex<PodHealthTracker>,
     /// Pools whose last plan emptied pods.
     draining: Mutex<BTreeSet<String>>,
@@ -104,6 +106,7 @@ impl PoolController {
         Self {
             client,
             namespace,
+            placing_catalog: Arc::new(PlacingCatalog::new(Arc::clone(&catalog))),
             catalog,
             pod_settings,
             events,
@@ -239,6 +242,7 @@ pub async fn reconcile(
     let all_pods = observed.iter();
     let all_pods = all_pods.map(|it| pools.observe_pods(it, disk_report.as_deref()));
     let all_pods: Vec<_> = all_pods.collect();
+    let mut reconciled = ReconciledPools::new(&snapshot, placements);
     for (observed, own_pods) in observed.into_iter().zip(&all_pods) {
         let name = observed.pool.name_any();
         let mut plan = pools.plan(&observed, own_pods, &all_pods);
@@ -267,8 +271,12 @@ pub async fn reconcile(
                 conditions
             }
         };
+        if matches!(outcome, Outcome::Applied { .. }) {
+            reconciled.add(&name, plan.pool);
+        }
         all_conditions.insert(name, conditions);
     }
+    pools.placing_catalog.update(reconciled);
     for work in [READING, LISTING_STREAMS, PLACING_CHILDREN, WRITING_STATUS] {
         pools.failures.end_round(work, start);
     }

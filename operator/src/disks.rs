@@ -109,7 +109,7 @@ impl DiskMonitor {
         let age = self.rates().age(Instant::now());
         let is_due = age.is_none_or(|age| age >= WRITE_RATE_INTERVAL);
         let requests = stream::iter(pods.into_iter().map(|pod| async move {
-            let disk = match self.remote.disk(&pod).await {
+            let disk = match self.remote.disk_unless_silent(&pod).await {
                 Ok(disk) => disk,
                 Err(failure) => {
                     debug!(%pod, failure, "pod is unreachable");

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import threading
@@ -119,6 +120,36 @@ def test_three_copies_are_resharded_while_a_pod_dies(installation: Installation)
         kill(installation, "split-shards-1")
         installation.until("4 shards", lambda: installation.has_shards("split", 4), 120)
     load.check()
+
+
+@pytest.mark.nightly
+def test_a_stream_is_created_split_and_merged_while_one_of_three_pods_is_silent(installation: Installation) -> None:
+    installation.apply("ShardPool", "trio", {"replicas": 3, "storage": {"size": "1Gi"}})
+    installation.stream("before", 1, pool="trio", **THREE)
+    until_voters(installation, "before", 3)
+    silent = "trio-shards-0"
+    process = process_of(silent)
+    if process is None:
+        pytest.skip("the pods' processes are on another machine")
+    os.kill(process, signal.SIGSTOP)
+    try:
+        installation.stream("during", 2, pool="trio", **THREE)
+        with Load(installation, "during") as load:
+            for count in (4, 2):
+                installation.kubectl("scale", "datastream/during", f"--replicas={count}")
+                installation.until(f"{count} shards", lambda count=count: installation.has_shards("during", count))
+        installation.until("it names the pod", lambda: silent in installation.condition("during", "Degraded").get("message", ""))
+        assert installation.condition("during", "Degraded")["status"] == "True"
+        assert process_of(silent) == process, "the liveness probe has restarted the pod first"
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(process, signal.SIGCONT)
+    installation.until("the pod has joined", lambda: installation.condition("during", "Degraded")["status"] == "False", 120)
+    assert installation.condition("during", "DataLost").get("status") != "True"
+    assert not load.failures, load.failures[:3]
+    load.check()
+    installation.kubectl("delete", "datastream", "before", "during")
+    installation.kubectl("delete", "shardpool", "trio", "--wait=false")
 
 
 @pytest.mark.nightly

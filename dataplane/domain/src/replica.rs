@@ -11,6 +11,20 @@ pub struct ReplicaId {
     pub pod: PodName,
 }
 
+impl ReplicaId {
+    /// Stands for a pod that did not answer when the group was created. It never votes, because no disk has its ID.
+    /// `number` distinguishes the placeholders of one group.
+    pub fn placeholder(number: u8, pod: PodName) -> Self {
+        let node = u64::MAX - u64::from(number);
+        Self { node, pod }
+    }
+
+    /// A disk gets such an ID with a probability of 2⁻⁵⁶.
+    pub fn is_placeholder(node: u64) -> bool {
+        node >= u64::MAX - u64::from(u8::MAX)
+    }
+}
+
 /// How this replica's Raft group starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Bootstrap {

@@ -19,6 +19,7 @@ use tonic::transport::Channel;
 use super::PodAddresses;
 use crate::appends::PodAppender;
 use crate::cluster_health::HealthCache;
+use crate::pod_commands::PodCommands;
 use crate::problems::MissingKeys;
 use crate::proto::shard_service_client::ShardServiceClient;
 
@@ -42,6 +43,7 @@ pub(crate) struct Connection {
     client: Client,
     pub(crate) channel: Channel,
     pub(crate) appends: PodAppender,
+    pub(crate) commands: Arc<PodCommands>,
 }
 
 impl RemoteShards {
@@ -158,6 +160,7 @@ impl RemoteShards {
         let connection = Arc::new(Connection {
             url,
             appends: PodAppender::new(client.clone()),
+            commands: PodCommands::new(client.clone()),
             client,
             channel,
         });

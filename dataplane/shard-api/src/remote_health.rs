@@ -15,8 +15,6 @@ use crate::remote::{Client, RemoteShards};
 use crate::responses::{ShardResponse as _, describe, within};
 use crate::{messages, proto as pb};
 
-/// A pod answers from memory. One that takes longer counts as unreachable.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// For a pod of an earlier release, which needs a call for each shard.
 const CONCURRENT_CALLS: usize = 64;
 const ALL_CALLS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,6 +25,8 @@ pub struct PodAnswer {
     pub report: PodReport,
     /// The logs that a split or merge has closed. The catalog learns that only when their children are open.
     pub closed: BTreeSet<ShardUid>,
+    /// The logs of children that are not activated yet.
+    pub awaiting: BTreeSet<ShardUid>,
 }
 
 impl RemoteShards {
@@ -37,20 +37,20 @@ impl RemoteShards {
 
     /// Like [`Self::pod_report`], with the closed logs.
     pub async fn pod_answer(&self, pod: &PodName) -> Result<PodAnswer, String> {
-        let mut client = self.client(pod).map_err(|status| describe(&status))?;
         let request = pb::DescribeRequest {
             with_replicas: true,
             ..pb::DescribeRequest::default()
         };
-        let described = within(ANSWER_TIMEOUT, client.describe(request)).await;
-        let mut described = described.map_err(|status| describe(&status))?;
+        let mut described = self.describe_with(pod, request).await?;
         if described.replicas.len() != described.shards.len() {
+            let client = self.client(pod).map_err(|status| describe(&status))?;
             let calls = ask_one_by_one(client, described.shards.clone());
             let replicas = within(ALL_CALLS_TIMEOUT, calls.map_ok(Response::new)).await;
             described.replicas = replicas.map_err(|status| describe(&status))?;
         }
         let loading = logs_where(&described, is_loading);
-        let closed = logs_where(&described, is_closed);
+        let closed = logs_where(&described, |it| is_in(it, ShardPhase::Closed));
+        let awaiting = logs_where(&described, |it| is_in(it, ShardPhase::AwaitingActivation));
         let logs = described.shards.iter().zip(described.replicas);
         let replicas = logs.filter_map(|(shard, facts)| {
             Some((messages::uid_from(&shard.uid).ok()?, replica_from(facts)))
@@ -67,7 +67,11 @@ impl RemoteShards {
             loading,
             key_ids: described.key_ids.map(|it| it.ids),
         };
-        Ok(PodAnswer { report, closed })
+        Ok(PodAnswer {
+            report,
+            closed,
+            awaiting,
+        })
     }
 }
 
@@ -103,11 +107,11 @@ fn is_loading(response: &pb::FactsResponse) -> bool {
     (response.refused()).is_some_and(|it| it.reason() == Reason::RetryLater)
 }
 
-fn is_closed(response: &pb::FactsResponse) -> bool {
+fn is_in(response: &pb::FactsResponse, phase: ShardPhase) -> bool {
     let Some(Outcome::Facts(facts)) = &response.outcome else {
         return false;
     };
-    messages::phase_from(facts.phase).is_ok_and(|it| it == ShardPhase::Closed)
+    messages::phase_from(facts.phase).is_ok_and(|it| it == phase)
 }
 
 fn replica_from(response: pb::FactsResponse) -> Option<ReplicaReport> {

@@ -3,22 +3,24 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
+use anabranch_domain::catalog::ShardStatus;
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp};
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use tonic::{Response, Status};
 
 use super::{RemoteShards, messages};
+use crate::creation::History;
+use crate::pod_commands::COMMAND_TIMEOUT;
 use crate::proto as pb;
+use crate::proto::command::Kind;
 use crate::proto::refused::Reason;
 use crate::remote::Client;
+use crate::remote_commands::describe_failures;
 use crate::responses::{ShardResponse, describe, within};
 use crate::shard_logs::{LogsError, ShardLogs, ShardTarget};
 
-/// Timeout of one command. Creating a log, or freeing the space of a large one, waits for the disk.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Timeout for a request that the pod answers without waiting.
+/// A pod answers from memory. One that takes longer counts as unreachable.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -59,21 +61,7 @@ impl ShardLogs for RemoteShards {
                     last_arrival,
                 }));
             }
-            // A shard without assigned pods has no log.
-            let mut found = Ok(None);
-            for _ in &target.shard.replicas {
-                match self.facts_from_replica(target).await {
-                    Ok(Some(facts)) if facts.phase == ShardPhase::AwaitingActivation => {
-                        let is_created = self.is_created(target).await?;
-                        return Ok(is_created.then_some(facts));
-                    }
-                    Ok(Some(facts)) => return Ok(Some(facts)),
-                    // This replica may have lost its disk while others have the log. Try the next one.
-                    Ok(None) => {}
-                    Err(error) => found = Err(error),
-                }
-            }
-            found
+            self.inspect(target).await
         })
     }
 
@@ -82,64 +70,41 @@ impl ShardLogs for RemoteShards {
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<bool, LogsError>> {
         Box::pin(async move {
-            use pb::facts_response::Outcome;
             if let Some(archive) = target.shard.archive {
                 return Ok(archive.has_records());
             }
-            let request = pb::FactsRequest {
+            let kind = Kind::Facts(pb::FactsRequest {
                 shard: Some(messages::shard_to(target.stream, target.shard)),
                 needs_leader: false,
-            };
+            });
+            let pods = &target.shard.replicas;
+            let majority = pods.len() / 2 + 1;
+            let answers = self.command_all(pods, &kind, majority).await;
             // Any replica may lag or have lost its disk, so one with records decides.
-            for pod in &target.shard.replicas {
-                let mut client = self.client(pod).map_err(status_error(target))?;
-                let response = call_pod(target, pod, client.facts(request.clone())).await?;
-                match response.outcome {
-                    Some(Outcome::Facts(facts)) if facts.has_records || is_written(&facts) => {
-                        return Ok(true);
-                    }
-                    Some(Outcome::Facts(_)) => {}
-                    Some(Outcome::Refused(refused)) if refused.reason() == Reason::NoReplica => {}
-                    Some(Outcome::Refused(refused)) => return Err(pod_error(target, refused.text)),
-                    None => {
-                        return Err(pod_error(
-                            target,
-                            "the pod's response has no outcome".to_owned(),
-                        ));
-                    }
-                }
+            let mut facts = answers.results.values().filter_map(|it| it.facts.as_ref());
+            let has_records = facts.any(|it| it.has_records || is_written(it));
+            // For other shards, the answer decides about their deletion.
+            let is_enough =
+                target.shard.status == ShardStatus::Creating && answers.results.len() >= majority;
+            if has_records || is_enough || answers.failures.is_empty() {
+                Ok(has_records)
+            } else {
+                Err(pod_error(target, describe_failures(&answers.failures)))
             }
-            Ok(false)
         })
     }
 
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
+        Box::pin(self.create_log(target, History::NoRecords))
+    }
+
+    fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(async move {
-            if target.shard.archive.is_some() {
-                return Ok(());
+            // Gateways may have opened such a child. An empty log would issue its sequence numbers again.
+            if target.shard.has_final_creation_time() && !target.shard.replicas.is_empty() {
+                self.require_log(target).await?;
             }
-            let mut shard = messages::shard_to(target.stream, target.shard);
-            let pods = &target.shard.replicas;
-            if pods.is_empty() {
-                return Err(pod_error(
-                    target,
-                    "the shard is not assigned to pods yet".to_owned(),
-                ));
-            }
-            if pods.len() > 1 {
-                shard.initial_members = self.replicas_on(target, pods).await?;
-            }
-            for pod in pods {
-                let mut client = self.client(pod).map_err(status_error(target))?;
-                let request = pb::CreateRequest {
-                    shard: Some(shard.clone()),
-                };
-                check_refused(
-                    target,
-                    call_pod(target, pod, client.create(request)).await?.refused,
-                )?;
-            }
-            Ok(())
+            self.create_log(target, History::MayHaveRecords).await
         })
     }
 
@@ -150,16 +115,12 @@ impl ShardLogs for RemoteShards {
         children: &'a [ShardId],
     ) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(async move {
-            let request = pb::CloseRequest {
+            let kind = Kind::Close(pb::CloseRequest {
                 shard: Some(messages::shard_to(target.stream, target.shard)),
                 epoch,
                 children: children.iter().map(|child| child.index()).collect(),
-            };
-            let outcome = self.call_leader(target, |mut client| {
-                let request = request.clone();
-                async move { client.close(request).await }
             });
-            outcome.await
+            self.command_leader(target, &kind).await
         })
     }
 
@@ -170,16 +131,12 @@ impl ShardLogs for RemoteShards {
         floor: Timestamp,
     ) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(async move {
-            let request = pb::ActivateRequest {
+            let kind = Kind::Activate(pb::ActivateRequest {
                 shard: Some(messages::shard_to(target.stream, target.shard)),
                 epoch,
                 floor_ms: floor.as_millis(),
-            };
-            let outcome = self.call_leader(target, |mut client| {
-                let request = request.clone();
-                async move { client.activate(request).await }
             });
-            outcome.await
+            self.command_leader(target, &kind).await
         })
     }
 
@@ -195,79 +152,27 @@ impl ShardLogs for RemoteShards {
 }
 
 impl RemoteShards {
-    async fn facts_from_replica(
-        &self,
-        target: ShardTarget<'_>,
-    ) -> Result<Option<ShardFacts>, LogsError> {
-        use pb::facts_response::Outcome;
-        let request = pb::FactsRequest {
-            shard: Some(messages::shard_to(target.stream, target.shard)),
-            needs_leader: false,
-        };
-        let response = self.call_replica(target, |mut client| {
-            let request = request.clone();
-            async move { client.facts(request).await }
-        });
-        match response.await?.outcome {
-            Some(Outcome::Facts(facts)) => Ok(Some(ShardFacts {
-                phase: messages::phase_from(facts.phase)
-                    .map_err(|malformed| pod_error(target, malformed.to_string()))?,
-                last_arrival: Timestamp::from_millis(facts.last_arrival_ms),
-            })),
-            Some(Outcome::Refused(refused)) if refused.reason() == Reason::NoReplica => Ok(None),
-            Some(Outcome::Refused(refused)) => Err(pod_error(target, refused.text)),
-            None => Err(pod_error(
-                target,
-                "the pod's response has no outcome".to_owned(),
-            )),
+    async fn create_log(&self, target: ShardTarget<'_>, history: History) -> Result<(), LogsError> {
+        match target.shard.replicas.as_slice() {
+            _ if target.shard.archive.is_some() => Ok(()),
+            [] => Err(unassigned(target)),
+            [pod] => {
+                let shard = messages::shard_to(target.stream, target.shard);
+                self.create_on(target, pod, shard).await
+            }
+            _ => self.create_replicated(target, history).await,
         }
     }
 
-    /// Whether a majority of the shard's replicas have its log. After an interrupted creation, fewer do, and no leader
-    /// can be elected. The log then counts as missing, and creating it again is safe on every replica.
-    async fn is_created(&self, target: ShardTarget<'_>) -> Result<bool, LogsError> {
-        let pods = &target.shard.replicas;
-        if pods.len() < 2 {
-            return Ok(true);
-        }
-        let disks = pods.iter().map(|pod| async move {
-            let disk = self.disk_for(pod, describe_only(target)).await;
-            disk.map_err(|why| format!("pod {pod}: {why}"))
-        });
-        let disks = join_all(disks).await;
-        let has_log = |disk: &Disk| disk.shards.contains(&target.shard.uid);
-        let replicas_with_log = disks.iter().flatten().filter(|disk| has_log(disk)).count();
-        let majority = pods.len() / 2 + 1;
-        if replicas_with_log >= majority {
-            return Ok(true);
-        }
-        let errors: Vec<_> = disks.into_iter().filter_map(Result::err).collect();
-        match errors.into_iter().nth(majority - replicas_with_log - 1) {
-            // The pods that did not respond may complete the majority.
-            Some(text) => Err(pod_error(target, text)),
-            None => Ok(false),
-        }
-    }
-
-    /// The replica numbers of the disks that `pods` mount now.
-    async fn replicas_on(
+    async fn create_on(
         &self,
         target: ShardTarget<'_>,
-        pods: &[PodName],
-    ) -> Result<Vec<pb::Replica>, LogsError> {
-        let mut disks = Vec::new();
-        for pod in pods {
-            let mut client = self.client(pod).map_err(status_error(target))?;
-            let response = call_pod(target, pod, client.describe(describe_only(target))).await?;
-            let node = messages::node_of(&response.disk_uid);
-            let node =
-                node.ok_or_else(|| pod_error(target, format!("pod {pod} reported no disk")))?;
-            disks.push(pb::Replica {
-                node,
-                pod: pod.as_str().to_owned(),
-            });
-        }
-        Ok(disks)
+        pod: &PodName,
+        shard: pb::Shard,
+    ) -> Result<(), LogsError> {
+        let kind = Kind::Create(pb::CreateRequest { shard: Some(shard) });
+        let result = self.command(pod, &kind).await;
+        check_refused(target, result.map_err(call_error(target, pod))?.refused)
     }
 
     pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
@@ -275,23 +180,30 @@ impl RemoteShards {
             .await
     }
 
-    async fn describe_with(
+    pub(crate) async fn describe_with(
         &self,
         pod: &PodName,
         request: pb::DescribeRequest,
     ) -> Result<pb::DescribeResponse, String> {
+        let connection = self.connection(pod).map_err(|status| describe(&status))?;
         let call = async { self.client(pod)?.describe(request).await };
-        let response = within(DESCRIBE_TIMEOUT, call).await;
+        let response = within(DESCRIBE_TIMEOUT, call);
+        let response = connection.commands.observe(response).await;
         response.map_err(|status| describe(&status))
+    }
+
+    /// Like [`Self::disk`], but does not wait for a pod that is known to be silent. Only other calls notice its return.
+    pub async fn disk_unless_silent(&self, pod: &PodName) -> Result<Disk, String> {
+        tokio::select! {
+            biased;
+            disk = self.disk(pod) => disk,
+            () = self.until_silent(pod) => Err("no response".to_owned()),
+        }
     }
 
     /// Returns the state of a pod's disk.
     pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
-        self.disk_for(pod, pb::DescribeRequest::default()).await
-    }
-
-    async fn disk_for(&self, pod: &PodName, request: pb::DescribeRequest) -> Result<Disk, String> {
-        let response = self.describe_with(pod, request).await?;
+        let response = self.describe_pod(pod).await?;
         let shards = response
             .shards
             .iter()
@@ -351,19 +263,17 @@ impl RemoteShards {
             )));
         }
         self.note_leader_among(shard, &candidates, &presumed_leader, leader);
+        if facts.next_ordinal == 0 && shard.replicas.iter().any(|pod| !holders.contains(pod)) {
+            self.complete_creation(target).await?;
+        }
         Ok(None)
     }
 
     /// Prepares `pod`, whose disk lacks the shard, to receive its log.
     pub async fn join(&self, target: ShardTarget<'_>, pod: &PodName) -> Result<(), LogsError> {
-        let mut client = self.client(pod).map_err(status_error(target))?;
         let mut shard = messages::shard_to(target.stream, target.shard);
         shard.is_joining = true;
-        let request = pb::CreateRequest { shard: Some(shard) };
-        check_refused(
-            target,
-            call_pod(target, pod, client.create(request)).await?.refused,
-        )
+        self.create_on(target, pod, shard).await
     }
 
     /// Asks the shard's leader for the next step towards the desired replicas. Returns whether the change is complete.
@@ -437,8 +347,7 @@ impl RemoteShards {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let pod = self.leader_of(target.shard);
-        let pod = pod
-            .ok_or_else(|| pod_error(target, "the shard is not assigned to pods yet".to_owned()))?;
+        let pod = pod.ok_or_else(|| unassigned(target))?;
         let response = match self.client(&pod) {
             Ok(client) => call_pod(target, &pod, call(client)).await,
             Err(no_address) => Err(status_error(target)(no_address)),
@@ -451,35 +360,6 @@ impl RemoteShards {
         }
         response
     }
-
-    /// Sends a command to the shard's leader. While none is known, it tries each replica.
-    async fn call_leader<F>(
-        &self,
-        target: ShardTarget<'_>,
-        call: impl Fn(Client) -> F,
-    ) -> Result<(), LogsError>
-    where
-        F: Future<Output = Result<Response<pb::ControlResponse>, Status>>,
-    {
-        let mut outcome = Ok(());
-        for _ in 0..=target.shard.replicas.len() {
-            let response = self.call_replica(target, &call).await?;
-            let is_redirect = response.redirect().is_some();
-            outcome = check_refused(target, response.refused);
-            if !is_redirect {
-                break;
-            }
-        }
-        outcome
-    }
-}
-
-/// With the whole manifest in each response, the time to create a stream would grow with the square of its shards.
-fn describe_only(target: ShardTarget<'_>) -> pb::DescribeRequest {
-    pb::DescribeRequest {
-        only_shard: target.shard.uid.to_bytes().to_vec().into(),
-        ..pb::DescribeRequest::default()
-    }
 }
 
 async fn call_pod<T>(
@@ -488,7 +368,11 @@ async fn call_pod<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, LogsError> {
     let response = within(COMMAND_TIMEOUT, call).await;
-    response.map_err(|status| pod_error(target, format!("pod {pod}: {}", describe(&status))))
+    response.map_err(call_error(target, pod))
+}
+
+fn call_error(target: ShardTarget<'_>, pod: &PodName) -> impl FnOnce(Status) -> LogsError {
+    move |status| pod_error(target, format!("pod {pod}: {}", describe(&status)))
 }
 
 /// Whether an open log has ever had a record. Earlier releases tell only this.
@@ -497,7 +381,10 @@ fn is_written(facts: &pb::Facts) -> bool {
         && messages::phase_from(facts.phase).is_ok_and(|it| it == ShardPhase::Open)
 }
 
-fn check_refused(target: ShardTarget<'_>, refused: Option<pb::Refused>) -> Result<(), LogsError> {
+pub(crate) fn check_refused(
+    target: ShardTarget<'_>,
+    refused: Option<pb::Refused>,
+) -> Result<(), LogsError> {
     match refused {
         None => Ok(()),
         Some(refused) if refused.reason() == Reason::StaleEpoch => Err(LogsError::StaleEpoch),
@@ -515,7 +402,11 @@ fn status_error(target: ShardTarget<'_>) -> impl FnOnce(Status) -> LogsError {
     }
 }
 
-fn pod_error(target: ShardTarget<'_>, text: String) -> LogsError {
+pub(crate) fn unassigned(target: ShardTarget<'_>) -> LogsError {
+    pod_error(target, "the shard is not assigned to pods yet".to_owned())
+}
+
+pub(crate) fn pod_error(target: ShardTarget<'_>, text: String) -> LogsError {
     LogsError::Failed(Box::new(PodError {
         shard: target.shard.id,
         text,

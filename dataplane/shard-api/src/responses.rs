@@ -97,7 +97,7 @@ macro_rules! commands {
     )*};
 }
 
-commands!(ControlResponse, ChangeReplicasResponse);
+commands!(ControlResponse, ChangeReplicasResponse, CommandResult);
 
 impl ShardResponse for pb::AdmitIteratorResponse {
     fn refused(&self) -> Option<&pb::Refused> {

@@ -33,6 +33,12 @@ pub trait ShardLogs: Send + Sync + 'static {
     /// activated.
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>>;
 
+    /// Like [`Self::create`], for a child that may have had records. It starts empty only if all its pods answer,
+    /// and fails if gateways could open it and no pod has its log.
+    fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
+        self.create(target)
+    }
+
     /// Closes a parent shard. It then refuses records and names its children.
     fn close<'a>(
         &'a self,

@@ -10,6 +10,7 @@
 
 mod actor;
 mod admission;
+mod agreements;
 mod archive_copy;
 mod archives;
 mod backoff;
@@ -58,6 +59,8 @@ mod tuning;
 mod append_many_test;
 #[cfg(test)]
 mod call_lookups_test;
+#[cfg(test)]
+mod creation_test;
 #[cfg(test)]
 mod divergence_test;
 #[cfg(test)]

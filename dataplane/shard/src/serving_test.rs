@@ -56,6 +56,8 @@ pub(crate) struct CallRecorder {
     methods: Mutex<Vec<String>>,
     /// Makes the pods answer `AppendMany` as an earlier release does.
     pub lacks_append_many: AtomicBool,
+    /// The same for `Commands`.
+    pub lacks_commands: AtomicBool,
 }
 
 impl CallRecorder {
@@ -63,9 +65,15 @@ impl CallRecorder {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let mut methods = self.methods.lock().expect("not poisoned");
         methods.push(method.to_owned());
-        if method.starts_with("AppendMany") && self.lacks_append_many.load(Ordering::Relaxed) {
+        if (method.starts_with("AppendMany") && self.lacks_append_many.load(Ordering::Relaxed))
+            || (method == "Commands" && self.lacks_commands.load(Ordering::Relaxed))
+        {
             *request.uri_mut() = format!("{}Unknown", request.uri()).parse().expect("a URI");
         }
+    }
+
+    pub(crate) fn call_count(&self) -> usize {
+        self.methods.lock().expect("not poisoned").len()
     }
 
     /// The called append methods, in order.

@@ -20,15 +20,16 @@ use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
 use bytes::Bytes;
 use prost::Message as _;
 
+use crate::agreements::Agreements;
 use crate::{ArchiveCopy, CatalogCopy};
 
 /// The manifest, and the identity of its disk.
 pub struct ShardManifest {
-    store: Arc<dyn Store>,
     disk: u128,
     shards: RwLock<HashMap<ShardUid, pb::Shard>>,
     catalog_copy: CatalogCopy,
     archive_copy: ArchiveCopy,
+    agreements: Agreements,
 }
 
 const DISK_UID_KEY: &str = "disk-uid";
@@ -62,7 +63,7 @@ impl ShardManifest {
         Ok(Self {
             archive_copy: ArchiveCopy::open(Arc::clone(&store))?,
             catalog_copy: CatalogCopy::open(Arc::clone(&store))?,
-            store,
+            agreements: Agreements::open(store)?,
             disk,
             shards: RwLock::new(shards),
         })
@@ -92,6 +93,10 @@ impl ShardManifest {
         &self.archive_copy
     }
 
+    pub(crate) fn agreements(&self) -> &Agreements {
+        &self.agreements
+    }
+
     pub fn get(&self, shard: ShardUid) -> Option<pb::Shard> {
         let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
         shards.get(&shard).cloned()
@@ -115,9 +120,20 @@ impl ShardManifest {
 
     /// Adds a shard. Durable when this returns.
     pub async fn add(&self, uid: ShardUid, shard: pb::Shard) -> Result<(), StoreError> {
+        self.add_after(uid, shard, || {}).await
+    }
+
+    /// Like [`Self::add`]. Calls `prepare` when the entry is durable, and before any request can find it.
+    pub(crate) async fn add_after(
+        &self,
+        uid: ShardUid,
+        shard: pb::Shard,
+        prepare: impl FnOnce(),
+    ) -> Result<(), StoreError> {
         let mut set = WriteSet::new();
         set.put_critical(Family::Catalog, key(uid), shard.encode_to_vec());
-        commit(&*self.store, set).await?;
+        self.agreements.end_with(uid, set).await?;
+        prepare();
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
         shards.insert(uid, shard);
         Ok(())
@@ -127,7 +143,7 @@ impl ShardManifest {
     pub async fn remove(&self, uid: ShardUid) -> Result<(), StoreError> {
         let mut set = WriteSet::new();
         set.delete(Family::Catalog, key(uid));
-        commit(&*self.store, set).await?;
+        self.agreements.end_with(uid, set).await?;
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
         shards.remove(&uid);
         Ok(())

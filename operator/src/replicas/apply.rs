@@ -72,14 +72,14 @@ impl ReplicaController {
     }
 }
 
-/// Pods of `voters`, without those whose disk was replaced and no longer has the vote. Pure.
+/// Pods of `voters`, without placeholders and those whose disk was replaced and no longer has the vote. Pure.
 pub(super) fn voters_with_disk(
     voters: &[ReplicaId],
     disks: &BTreeMap<PodName, Disk>,
 ) -> Vec<PodName> {
     let has_disk = |it: &&ReplicaId| {
         let disk = disks.get(&it.pod);
-        disk.is_none_or(|disk| disk.node == it.node)
+        disk.is_none_or(|disk| disk.node == it.node) && !ReplicaId::is_placeholder(it.node)
     };
     let present = voters.iter().filter(has_disk);
     let mut pods: Vec<_> = present.map(|replica| replica.pod.clone()).collect();
@@ -108,5 +108,7 @@ mod tests {
         // Pod 0 has its disk, pod 1 has a new one, and pod 2 does not answer.
         let disks = BTreeMap::from([(pod(0), disk(10)), (pod(1), disk(77))]);
         assert_eq!(voters_with_disk(&voters, &disks), [pod(0), pod(2)]);
+        let placeholder = ReplicaId::placeholder(0, pod(2));
+        assert_eq!(voters_with_disk(&[placeholder], &disks), []);
     }
 }

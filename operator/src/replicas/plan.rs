@@ -24,7 +24,7 @@ pub(super) enum ReplicaAction {
 /// pod becomes the leader if `may_lead` accepts it.
 ///
 /// * While an assigned pod does not answer, nothing changes. It may come back soon, and replacing it now would mean
-///   fewer copies in the meantime.
+///   fewer copies in the meantime. Only the pods of placeholders join, because that adds copies.
 /// * A voter without a log results from a creation that was interrupted. It is removed first and joins again as a new
 ///   replica: otherwise it could vote as if it had never acknowledged any entry.
 /// * **Invariant:** a log is removed only from a disk that does not vote, and only when the voters are exactly the
@@ -47,7 +47,7 @@ pub(super) fn next_action(
         })
         .collect();
     let Some(desired) = desired.filter(|desired| !desired.is_empty()) else {
-        return ReplicaAction::None;
+        return replace_placeholders(uid, pods, voters, disks);
     };
     let has_log = |pod: &PodName| {
         disks
@@ -85,6 +85,31 @@ pub(super) fn next_action(
         }
         _ => ReplicaAction::None,
     }
+}
+
+/// Lets each assigned pod that has missed the creation, and answers now, take the place of its placeholder.
+fn replace_placeholders(
+    uid: ShardUid,
+    pods: &[PodName],
+    voters: &[ReplicaId],
+    disks: &BTreeMap<PodName, Disk>,
+) -> ReplicaAction {
+    let mut desired = voters.to_vec();
+    let mut join = Vec::new();
+    for voter in &mut desired {
+        let is_waiting = ReplicaId::is_placeholder(voter.node) && pods.contains(&voter.pod);
+        if let Some(disk) = disks.get(&voter.pod).filter(|_| is_waiting) {
+            voter.node = disk.node;
+            join.extend((!disk.shards.contains(&uid)).then(|| voter.pod.clone()));
+        }
+    }
+    if desired == voters {
+        return ReplicaAction::None;
+    }
+    // During the change, both the placeholder and its successor vote.
+    desired.sort_unstable();
+    desired.dedup();
+    ReplicaAction::ChangeReplicas { join, desired }
 }
 
 #[cfg(test)]
@@ -173,6 +198,38 @@ mod tests {
             ReplicaAction::ChangeReplicas {
                 join: pods(&[1]),
                 desired: replicas(&[(0, 10), (1, 99), (2, 12)]),
+            }
+        );
+    }
+
+    #[test]
+    fn a_pod_that_missed_the_creation_joins_even_if_another_is_still_silent() {
+        let placeholders = [
+            ReplicaId::placeholder(0, pod(3)),
+            ReplicaId::placeholder(1, pod(4)),
+        ];
+        let created = replicas(&[(0, 10), (1, 11), (2, 12)]);
+        let voters = [&created[..], &placeholders].concat();
+        let assigned = pods(&[0, 1, 2, 3, 4]);
+        let mut current = disks(&[(0, 10, true), (1, 11, true), (2, 12, true)]);
+        assert_eq!(
+            next_action(SHARD, &assigned, &voters, &current),
+            ReplicaAction::None
+        );
+        current.extend(disks(&[(3, 13, false)]));
+        assert_eq!(
+            next_action(SHARD, &assigned, &voters, &current),
+            ReplicaAction::ChangeReplicas {
+                join: pods(&[3]),
+                desired: [&created[..], &replicas(&[(3, 13)]), &placeholders[1..]].concat(),
+            }
+        );
+        current.extend(disks(&[(4, 14, false)]));
+        assert_eq!(
+            next_action(SHARD, &assigned, &voters, &current),
+            ReplicaAction::ChangeReplicas {
+                join: pods(&[3, 4]),
+                desired: [created, replicas(&[(3, 13), (4, 14)])].concat(),
             }
         );
     }

@@ -113,6 +113,24 @@ fn any_pod_of_a_healthy_shard_may_stop() {
 }
 
 #[test]
+fn a_pod_that_missed_the_creation_is_a_fault_but_no_loss() {
+    let group = || {
+        let placeholder = ReplicaId::placeholder(0, pod(2));
+        let group = Group::of(3).with(&[0, 1], |it| it.voters[2] = placeholder.clone());
+        group.with_pods(&[2], |it| it.replicas.clear())
+    };
+    for (group, fault) in [
+        (group().without(&[2]), "p-2 is unreachable"),
+        (group(), "p-2 has not received the log yet"),
+    ] {
+        let health = group.health();
+        assert_eq!(health.writes, Writes::Accepted);
+        assert_eq!(health.describe_faults(), fault);
+        assert_eq!(stoppable(&health), [2]);
+    }
+}
+
+#[test]
 fn with_one_faulty_voter_of_three_only_that_one_may_stop() {
     let three = || Group::of(3);
     for (group, state) in [

@@ -39,7 +39,7 @@ pub enum VoterState {
     Failed,
     /// Its pod does not answer.
     Unreachable,
-    /// Its pod has another disk now, or the disk lacks the log.
+    /// Its pod has another disk now, the disk lacks the log, or the voter is a placeholder.
     LogLost,
 }
 
@@ -131,6 +131,9 @@ impl ShardHealth {
 
 impl fmt::Display for Voter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.state == VoterState::LogLost && self.node.is_some_and(ReplicaId::is_placeholder) {
+            return write!(f, "{} has not received the log yet", self.pod);
+        }
         write!(f, "{} {}", self.pod, self.state)
     }
 }

@@ -5,6 +5,8 @@
 
 mod appends;
 mod archives;
+mod commands;
+mod creation;
 mod loads;
 mod recovery;
 mod refusals;
@@ -14,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::feature_level::FeatureLevel;
-use anabranch_domain::{Bootstrap, ReplicaId, ShardId, Timestamp};
+use anabranch_domain::{ReplicaId, ShardId, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use anabranch_shard_api::proto::read_response;
 use anabranch_shard_api::proto::refused::Reason;
@@ -29,7 +31,6 @@ use futures_util::stream::BoxStream;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
-use tracing::info;
 
 pub use self::archives::ArchiveServer;
 use super::{ControlError, ShardHandle};
@@ -44,6 +45,7 @@ use crate::state_host::StateHost;
 const HIGH_WATERMARK_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Implements the gRPC service `ShardService`.
+#[derive(Clone)]
 pub struct ShardServer {
     pub served: Arc<ServedShards>,
     pub manifest: Arc<ShardManifest>,
@@ -116,53 +118,6 @@ impl ShardServer {
         }
     }
 
-    /// Adds the shard to the manifest, if it is missing, and checks that its log is readable.
-    async fn create_replica(
-        &self,
-        shard_ref: &OwnedShardRef,
-        shard: pb::Shard,
-        bootstrap: Bootstrap,
-    ) -> Result<(), pb::Refused> {
-        let registry = &self.served.registry;
-        let failed = |error: &dyn std::fmt::Display| refused(Reason::Failed, error);
-        if self.manifest.archive_copy().get(shard_ref.uid).is_some() {
-            // The catalog is from an older backup. An empty log would take the place of the records.
-            return Err(failed(&"the shard is archived"));
-        }
-        let known = self.manifest.get(shard_ref.uid);
-        // A joining replica that already has the log needs nothing more.
-        if let Some(known) = known.filter(|_| !shard.is_joining)
-            && known.initial_members != shard.initial_members
-        {
-            // An earlier creation was interrupted, and a disk was replaced since. If the log is unused, create it again
-            // with the new members.
-            let handle = self.served.handle(shard_ref.borrowed());
-            let is_unused = handle.is_unused().await;
-            if !is_unused.map_err(|error| failed(&error))? {
-                let text = "the shard has records and was created with different replicas";
-                return Err(refused(Reason::StaleEpoch, text));
-            }
-            let destroyed = registry.destroy(shard_ref.uid).await;
-            destroyed.map_err(|error| failed(&error))?;
-            let removed = self.manifest.remove(shard_ref.uid).await;
-            removed.map_err(|error| failed(&error))?;
-        }
-        if !self.manifest.has(shard_ref.uid) {
-            info!(stream = shard.stream, shard = shard.id, uid = %shard_ref.uid, replicas = shard.initial_members.len(), "created shard");
-            let added = self.manifest.add(shard_ref.uid, shard).await;
-            added.map_err(|error| failed(&error))?;
-            registry.register(shard_ref.uid, shard_ref.initial_state(), bootstrap);
-            // The leader of a shard without load must report zero, not nothing.
-            self.served.create_metrics(shard_ref.borrowed());
-        }
-        let high_watermark = self
-            .served
-            .handle(shard_ref.borrowed())
-            .high_watermark()
-            .await;
-        high_watermark.map(drop).map_err(|error| failed(&error))
-    }
-
     /// Charges a completed `GetRecords` to the shard's read limit.
     fn charge(&self, shard_ref: &OwnedShardRef, batch: &ReadBatch) {
         // The caller detects corrupt records.
@@ -194,6 +149,7 @@ fn control_response<T>(outcome: Result<T, ControlError>) -> pb::ControlResponse 
 impl ShardService for ShardServer {
     type AppendsStream = BoxStream<'static, Result<pb::AppendCallResults, Status>>;
     type AppendManyStreamStream = BoxStream<'static, Result<pb::AppendManyResponses, Status>>;
+    type CommandsStream = BoxStream<'static, Result<pb::CommandsResponse, Status>>;
 
     async fn append_many(
         &self,
@@ -356,14 +312,15 @@ impl ShardService for ShardServer {
     }
 
     async fn create(&self, request: Request<pb::CreateRequest>) -> RpcResult<pb::CreateResponse> {
-        let shard = request.into_inner().shard;
-        let shard_ref = messages::shard_from(shard.as_ref()).map_err(malformed)?;
-        let shard = shard.unwrap_or_default();
-        let bootstrap = messages::bootstrap_from(&shard, &self.own).map_err(malformed)?;
-        let created = self.create_replica(&shard_ref, shard, bootstrap).await;
-        Ok(Response::new(pb::CreateResponse {
-            refused: created.err(),
-        }))
+        let refused = self.create_directly(request.into_inner().shard).await?;
+        Ok(Response::new(pb::CreateResponse { refused }))
+    }
+
+    async fn commands(
+        &self,
+        request: Request<pb::CommandsRequest>,
+    ) -> RpcResult<Self::CommandsStream> {
+        Ok(Response::new(self.run_commands(request.into_inner())))
     }
 
     async fn change_replicas(

@@ -9,7 +9,7 @@ use anabranch_shard_api::{ReadError, ShardSummary, messages, proto as pb, refuse
 use crate::{ShardHandle, ShardRegistry};
 
 /// All facts but `has_records`, which may need the disk.
-fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts {
+pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts {
     let roles = shard.group().leadership().roles();
     pb::Facts {
         leader: roles.leader.map(|pod| pod.to_string()).unwrap_or_default(),

@@ -1,0 +1,199 @@
+//! Sends the commands for many logs to a pod in one message, and notices when the pod falls silent.
+//!
+//! One message at a time waits for the pod to take it. The commands that arrive meanwhile form the next one. Results
+//! return one by one, so a command that waits for an election delays no other.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status, Streaming};
+
+use crate::proto as pb;
+use crate::proto::command::Kind;
+use crate::remote::Client;
+use crate::responses::within;
+
+/// Timeout of one command. Creating a log, or freeing the space of a large one, waits for the disk.
+pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// About 250 KiB with five replicas.
+const COMMANDS_PER_MESSAGE_MAX: usize = 1_024;
+/// A pod takes a message without waiting for its disk. After this time it is silent, as it is for the other pods.
+const SILENCE_MAX: Duration = Duration::from_millis(1_200);
+/// A call that fails later than this was not refused: nothing has answered it.
+const REFUSAL_TIME_MAX: Duration = Duration::from_millis(500);
+/// The time that a silent pod gets to show that it is back.
+const RETURN_TIME: Duration = Duration::from_millis(50);
+/// A pod may die after it has taken a message. Only a further message shows that.
+const PROBE_INTERVAL: Duration = Duration::from_millis(400);
+
+type Reply = oneshot::Sender<Result<pb::CommandResult, Status>>;
+
+pub(crate) struct PodCommands {
+    client: Client,
+    queue: Mutex<Queue>,
+    is_silent: watch::Sender<bool>,
+    first_answer: OnceLock<Instant>,
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: Vec<Waiting>,
+    /// Whether [`PodCommands::send_all`] runs.
+    is_sending: bool,
+}
+
+struct Waiting {
+    command: pb::Command,
+    reply: Reply,
+}
+
+impl PodCommands {
+    pub(crate) fn new(client: Client) -> Arc<Self> {
+        Arc::new(Self {
+            client,
+            queue: Mutex::default(),
+            is_silent: watch::Sender::new(false),
+            first_answer: OnceLock::new(),
+        })
+    }
+
+    /// Fails with `Unimplemented` if the pod has an earlier release.
+    pub(crate) async fn execute(self: &Arc<Self>, kind: Kind) -> Result<pb::CommandResult, Status> {
+        self.enqueue(pb::Command { kind: Some(kind) }).await
+    }
+
+    /// Returns when the pod has stopped answering. A node that is off refuses no connection.
+    pub(crate) async fn until_silent(self: &Arc<Self>) {
+        let probes = async {
+            loop {
+                sleep(PROBE_INTERVAL).await;
+                let _ = self.enqueue(pb::Command::default()).await;
+            }
+        };
+        let silence = async {
+            let mut is_silent = self.is_silent.subscribe();
+            loop {
+                let _ = is_silent.wait_for(|it| *it).await;
+                sleep(RETURN_TIME).await;
+                if *is_silent.borrow() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            () = probes => {}
+            () = silence => {}
+        }
+    }
+
+    /// When the pod first answered this process at its current address.
+    pub(crate) fn first_answer(&self) -> Option<Instant> {
+        self.first_answer.get().copied()
+    }
+
+    /// Learns from the end of `call`, which the pod answers from memory, whether the pod is silent.
+    pub(crate) async fn observe<T>(
+        &self,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let start = Instant::now();
+        let result = call.await;
+        let failure = result.as_ref().err();
+        if failure.is_none_or(|status| status.code() == Code::Unimplemented) {
+            self.first_answer.get_or_init(Instant::now);
+            self.set_silent(false);
+        } else if start.elapsed() > REFUSAL_TIME_MAX {
+            self.set_silent(true);
+        }
+        result
+    }
+
+    fn set_silent(&self, is_silent: bool) {
+        self.is_silent
+            .send_if_modified(|known| std::mem::replace(known, is_silent) != is_silent);
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn enqueue(self: &Arc<Self>, command: pb::Command) -> Result<pb::CommandResult, Status> {
+        let (reply, result) = oneshot::channel();
+        {
+            let mut queue = self.queue();
+            queue.waiting.push(Waiting { command, reply });
+            if !std::mem::replace(&mut queue.is_sending, true) {
+                tokio::spawn(Arc::clone(self).send_all());
+            }
+        }
+        let late = |_| Status::deadline_exceeded(format!("no response within {COMMAND_TIMEOUT:?}"));
+        let result = timeout(COMMAND_TIMEOUT, result).await.map_err(late)?;
+        result.unwrap_or_else(|_| Err(Status::unavailable("the command got no result")))
+    }
+
+    /// Leaves out the commands whose callers have gone. `None` ends the sending.
+    fn next_message(&self) -> Option<(Vec<pb::Command>, Vec<Reply>)> {
+        let mut queue = self.queue();
+        queue.waiting.retain(|it| !it.reply.is_closed());
+        let count = queue.waiting.len().min(COMMANDS_PER_MESSAGE_MAX);
+        queue.is_sending = count > 0;
+        let taken = queue.waiting.drain(..count);
+        let message = taken.map(|it| (it.command, it.reply)).unzip();
+        (count > 0).then_some(message)
+    }
+
+    async fn send_all(self: Arc<Self>) {
+        loop {
+            // Lets the caller add the commands of its other shards.
+            tokio::task::yield_now().await;
+            let Some((commands, replies)) = self.next_message() else {
+                return;
+            };
+            match self.send(commands).await {
+                Ok(results) => drop(tokio::spawn(deliver(results, replies))),
+                Err(status) => fail(replies, &status),
+            }
+        }
+    }
+
+    async fn send(
+        &self,
+        commands: Vec<pb::Command>,
+    ) -> Result<Streaming<pb::CommandsResponse>, Status> {
+        let mut client = self.client.clone();
+        let call = client.commands(pb::CommandsRequest { commands });
+        let mut call = pin!(self.observe(within(COMMAND_TIMEOUT, call)));
+        if let Ok(result) = timeout(SILENCE_MAX, &mut call).await {
+            return result;
+        }
+        self.set_silent(true);
+        call.await
+    }
+}
+
+async fn deliver(mut results: Streaming<pb::CommandsResponse>, replies: Vec<Reply>) {
+    let mut replies: Vec<_> = replies.into_iter().map(Some).collect();
+    let receive = async {
+        while let Some(response) = results.message().await? {
+            for result in response.results {
+                let reply = replies.get_mut(result.index as usize);
+                if let Some(reply) = reply.and_then(Option::take) {
+                    let _ = reply.send(Ok(result));
+                }
+            }
+        }
+        Ok::<_, Status>(())
+    };
+    if let Ok(Err(status)) = timeout(COMMAND_TIMEOUT, receive).await {
+        fail(replies.into_iter().flatten(), &status);
+    }
+}
+
+fn fail(replies: impl IntoIterator<Item = Reply>, status: &Status) {
+    for reply in replies {
+        let _ = reply.send(Err(status.clone()));
+    }
+}

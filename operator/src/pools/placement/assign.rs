@@ -22,7 +22,7 @@ fn best_running_pod(loads: &PodLoads<'_>, shard: &PlacedShard, on: &[usize]) -> 
 }
 
 /// Chooses pods for each new shard: on different nodes and zones where possible, and with the lowest load. The first
-/// pod becomes the leader. It is the one that leads the fewest shards. Shards that do not fit are left out.
+/// pod becomes the leader. It is the one that answers and leads the fewest shards. Shards that do not fit are left out.
 ///
 /// The places of the pool as a whole decide whether a shard fits. If the free ones are on too few pods, other pods are
 /// overcommitted until replicas have moved. So a split never waits for a copy.
@@ -58,7 +58,10 @@ pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
         }
         places -= needed_places;
         room -= shard.factor;
-        chosen.sort_unstable_by_key(|index| (loads.leaders(*index), *index));
+        chosen.sort_unstable_by_key(|index| {
+            let is_down = !is_new_pool && pool.candidates[*index].health != PodHealth::Up;
+            (is_down, loads.leaders(*index), *index)
+        });
         for (position, index) in chosen.iter().enumerate() {
             loads.add(*index, shard, position == 0);
         }
@@ -228,6 +231,13 @@ mod tests {
         let raised = vec![shard_on(1, &[0], 3), shard_on(2, &[0, 1, 2], 3)];
         let added = add_missing_replicas(&with_last_down(raised, 4, 10));
         assert_eq!(ordinals(&added), [[0, 1, 2]]);
+    }
+
+    #[test]
+    fn an_unreachable_pod_leads_no_new_shard() {
+        let mut pool = pool(vec![shard_on(1, &[0, 1, 2], 3), shard_on(2, &[], 3)], 3, 10);
+        pool.candidates[1].health = PodHealth::Unreachable;
+        assert_eq!(ordinals(&assign_new_shards(&pool)), [[2, 0, 1]]);
     }
 
     #[test]

@@ -1,12 +1,13 @@
-//! Keeps the placement from giving new pods to child shards that had some before a restore of their objects.
+//! Keeps the placement from giving new pods to child shards that may have records: those that had pods before a restore of
+//! their objects, and those that a gateway has opened before the catalog.
 //!
 //! New logs on other pods would take the place of those with the records, which the operator would then delete as leftovers.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use anabranch_catalog_kube::with_causes;
-use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot};
 use anabranch_domain::{PodName, ShardPhase, ShardUid, StreamName};
 use anabranch_shard_api::{ShardLogs, ShardTarget};
 use futures_util::future::join_all;
@@ -21,20 +22,25 @@ pub struct Held {
     pub reason: String,
 }
 
-/// The `placements`, without the first ones of children whose parent may have a closed log. A log is closed only after the
-/// children have their pods. The recovery then finds these pods.
+/// The `placements`, without those that would start a child anew whose parent may have a closed log. A log is closed only after
+/// the children have their pods. The recovery then finds these pods.
 pub async fn without_used_children(
     logs: &dyn ShardLogs,
     catalog: &Snapshot,
     placements: &[(ShardUid, Vec<PodName>)],
 ) -> (Vec<(ShardUid, Vec<PodName>)>, Vec<Held>) {
-    let placed: HashSet<_> = placements.iter().map(|(uid, _)| *uid).collect();
+    let placed: HashMap<_, _> = placements.iter().map(|(uid, pods)| (*uid, pods)).collect();
+    let starts_anew = |shard: &Shard| {
+        let may_be_replaced = shard.replicas.is_empty() || shard.status == ShardStatus::Creating;
+        let pods = placed.get(&shard.uid).filter(|_| may_be_replaced);
+        pods.is_some_and(|pods| !keeps_majority(&shard.replicas, pods))
+    };
     let mut parents = BTreeMap::new();
     // The parents in a stream that is being restored are closed, and their children have no logs.
     let serving = catalog.streams.values().filter(|it| it.is_serving());
     for stream in serving.filter(|_| !placed.is_empty()) {
         let shards = stream.shards.values();
-        for child in shards.filter(|it| it.replicas.is_empty() && placed.contains(&it.uid)) {
+        for child in shards.filter(|it| starts_anew(it)) {
             for parent in child.parents().filter_map(|id| stream.shards.get(&id)) {
                 let empty = (ShardTarget::of(stream, parent), Vec::new());
                 parents.entry(parent.uid).or_insert(empty).1.push(child.uid);
@@ -63,4 +69,26 @@ pub async fn without_used_children(
     let children: HashSet<_> = children.into_iter().flatten().collect();
     let allowed = placements.iter().filter(|(uid, _)| !children.contains(uid));
     (allowed.cloned().collect(), held)
+}
+
+fn keeps_majority(before: &[PodName], after: &[PodName]) -> bool {
+    before.iter().filter(|pod| after.contains(pod)).count() * 2 > before.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_is_found_on_new_pods_only_if_most_of_the_old_ones_stay() {
+        let pods = |ordinals: &[u32]| -> Vec<PodName> {
+            let pod = |ordinal| format!("p-{ordinal}").parse().expect("a name");
+            ordinals.iter().map(pod).collect()
+        };
+        assert!(keeps_majority(&pods(&[0, 1, 2]), &pods(&[0, 1, 3])));
+        assert!(keeps_majority(&pods(&[0]), &pods(&[0, 1, 2])));
+        assert!(!keeps_majority(&pods(&[0, 1, 2]), &pods(&[0, 3, 4])));
+        assert!(!keeps_majority(&pods(&[0]), &pods(&[1])));
+        assert!(!keeps_majority(&[], &pods(&[1])));
+    }
 }

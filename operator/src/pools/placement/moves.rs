@@ -224,7 +224,7 @@ fn has_majority(pool: &Pool, shard: &PlacedShard, pods: &[PodName]) -> bool {
 }
 
 /// Replaces all lost pods of a shard at once. Without a majority, records could be lost, so it waits. A new shard has
-/// no records to lose.
+/// none, or `without_used_children` holds the change back.
 fn replace(
     pool: &Pool,
     active: &mut ActiveMoves<'_>,

@@ -134,7 +134,7 @@ pub struct ShardSpec {
         validation = Rule::new("self == oldSelf").message(refusal::SHARD_IS_IMMUTABLE)
     )]
     pub parents: Vec<String>,
-    /// Creation time that is part of the shard's sequence numbers. Later than the end of its parents. Immutable once the shard
+    /// Creation time that is part of the shard's sequence numbers. Later than that of its parents. Immutable once the shard
     /// is closed.
     pub created: Time,
     /// Number of the last split or merge that changed the shard. It only increases, and requests with an older number are

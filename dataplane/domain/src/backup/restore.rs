@@ -120,7 +120,8 @@ impl Planner<'_> {
                 let arrivals = parents.map(|parent| self.span(parent).last_arrival);
                 FinishedOperation {
                     epoch: operation.epoch,
-                    last_arrival: arrivals.max().unwrap_or_default(),
+                    // The parents may have been open at the point.
+                    last_arrival: arrivals.fold(self.now, Timestamp::max),
                 }
             });
             let (stream, finished) = (name.clone(), finished.collect());

@@ -1,10 +1,16 @@
 //! The catalog's view of a shard: its hash keys, its parents and whether it accepts puts. Its replicas have their own
 //! state, [`crate::ShardState`].
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::tiering::Archive;
 use crate::{HashKeyRange, PodName, SequenceNumber, ShardId, ShardUid, Timestamp};
+
+/// Marks the creation time of a child as final from the start. Sequence numbers have only its seconds. All formats store
+/// milliseconds, and earlier releases give children whole seconds (ADR 35).
+pub(super) const FINAL_TIME_FRACTION: Duration = Duration::from_millis(1);
 
 /// Whether a shard accepts puts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,8 +51,8 @@ pub struct Shard {
     /// Identifies the shard's data on disk.
     pub uid: ShardUid,
     /// The creation time in the shard's sequence numbers, at least one second later than that of its parents. It is
-    /// final once the shard is open. It differs from the opening time, as on AWS: it is slightly earlier for the shards
-    /// of a new stream, and one second later for child shards.
+    /// final once the shard is open, or [from the start](Self::has_final_creation_time). It differs from the opening
+    /// time, as on AWS: it is slightly earlier for the shards of a new stream, and about a second later for child shards.
     pub created: Timestamp,
     /// When the shard started to accept records; `None` if it has not yet.
     #[serde(default)]
@@ -74,6 +80,17 @@ pub struct Shard {
 impl Shard {
     pub fn starting_sequence_number(&self) -> SequenceNumber {
         SequenceNumber::starting(self.created, self.id)
+    }
+
+    /// Whether this is a child that keeps its creation time when it opens. It can then take records before the catalog
+    /// shows it as open. False on a single server, and for the children of an operator of release 0.3.
+    pub fn has_final_creation_time(&self) -> bool {
+        self.parent.is_some() && Self::is_final_time_of_child(self.created)
+    }
+
+    /// [`Self::has_final_creation_time`], for a child of which only the time is known.
+    pub fn is_final_time_of_child(created: Timestamp) -> bool {
+        created == Timestamp::from_secs(created.as_secs()).plus(FINAL_TIME_FRACTION)
     }
 
     /// `None` while the shard is open.

@@ -6,12 +6,15 @@
 use std::sync::Arc;
 
 use super::CatalogEdit;
+use crate::catalog::shard::FINAL_TIME_FRACTION;
 use crate::catalog::{
     ChangeError, Reshard, ReshardId, ReshardStatus, RunningOperation, Shard, ShardStatus, Stream,
     StreamStatus,
 };
 use crate::reshard::{self, Operation};
-use crate::{HashKeyRange, SequenceNumber, ShardId, ShardUid, StreamName, StreamUid, Timestamp};
+use crate::{
+    HashKeyRange, InitialState, SequenceNumber, ShardId, ShardUid, StreamName, StreamUid, Timestamp,
+};
 
 /// A split or merge, with the IDs of its child shards.
 #[derive(Clone, Debug)]
@@ -71,7 +74,11 @@ pub(super) fn begin(
     }
     stream.epoch += 1;
     let epoch = stream.epoch;
-    let created = children_created(&parents, now);
+    let mut created = children_created(&parents, now);
+    // In a cluster, gateways issue the sequence numbers of the children before the catalog has finished the operation.
+    if parents.iter().any(|parent| !parent.replicas.is_empty()) {
+        created = created.plus(FINAL_TIME_FRACTION);
+    }
     let mut children = Vec::with_capacity(ranges.len());
     for (range, uid) in ranges.into_iter().zip(&new.child_uids) {
         let id = stream.next_shard;
@@ -163,16 +170,15 @@ fn child_ranges(
     }
 }
 
-/// The creation time in the children's sequence numbers: one second after the parents are closed, as on AWS. It is also
-/// at least one second after the parents' own creation time, so numbers grow from parent to child even if the clock
-/// goes back.
-fn children_created(parents: &[Shard], closed_at: Timestamp) -> Timestamp {
+/// The creation time in the children's sequence numbers: the second after `now`, as on AWS. It is also at least one
+/// second after the parents' own creation time, so numbers grow from parent to child even if the clock goes back.
+fn children_created(parents: &[Shard], now: Timestamp) -> Timestamp {
     let parents_created = parents
         .iter()
         .map(|parent| parent.created.as_secs())
         .max()
         .unwrap_or(0);
-    Timestamp::from_secs(parents_created.max(closed_at.as_secs()) + 1)
+    Timestamp::from_secs(parents_created.max(now.as_secs()) + 1)
 }
 
 /// A split or merge whose parents are closed and whose children are activated in their logs.
@@ -180,7 +186,7 @@ fn children_created(parents: &[Shard], closed_at: Timestamp) -> Timestamp {
 pub struct FinishedOperation {
     /// Identifies the operation.
     pub epoch: u64,
-    /// The arrival time of the parents' last record. The parents' closing time is not earlier, regardless of the clock.
+    /// The time of the last entry in the parents' logs. The parents' closing time is not earlier, regardless of the clock.
     pub last_arrival: Timestamp,
 }
 
@@ -210,12 +216,14 @@ impl FinishOperations {
             })?;
             let operation = reshard.running.remove(position);
             reshard.operations_done += 1;
-            replace_parents(
-                edit,
-                &mut stream,
-                &operation,
-                now.max(finished.last_arrival),
-            )?;
+            // Gateways may have shown the end of the parents already, and know only their logs.
+            let mut children = (operation.children.iter()).filter_map(|id| stream.shards.get(id));
+            let closed_at = if children.all(|child| child.has_final_creation_time()) {
+                finished.last_arrival
+            } else {
+                now.max(finished.last_arrival)
+            };
+            replace_parents(edit, &mut stream, &operation, closed_at)?;
         }
         if reshard.running.is_empty() && reshard::next_operations(&stream, &reshard).is_empty() {
             reshard.status = ReshardStatus::Done { finished_at: now };
@@ -240,9 +248,17 @@ pub(super) fn replace_parents(
         .iter()
         .map(|id| member(stream, *id))
         .collect::<Result<Vec<_>, _>>()?;
+    let children = operation
+        .children
+        .iter()
+        .map(|id| member(stream, *id))
+        .collect::<Result<Vec<_>, _>>()?;
     // A shard does not close before it has opened, even if the clock goes back.
     let openings = parents.iter().filter_map(|parent| parent.opened_at);
-    let closed_at = openings.fold(closed_at, Timestamp::max);
+    // A forced recovery ends a log at its last record, which may be so old that the parent would expire at once.
+    let fixed = children.iter().filter(|it| it.has_final_creation_time());
+    let floors = fixed.map(|child| InitialState::of(child).arrival_floor);
+    let closed_at = openings.chain(floors).fold(closed_at, Timestamp::max);
     let created = children_created(&parents, closed_at);
     for parent in parents {
         let ending = SequenceNumber::ending(parent.created, parent.id, closed_at);
@@ -254,11 +270,6 @@ pub(super) fn replace_parents(
             },
         );
     }
-    let children = operation
-        .children
-        .iter()
-        .map(|id| member(stream, *id))
-        .collect::<Result<Vec<_>, _>>()?;
     let replacements: Vec<_> = children
         .iter()
         .map(|child| (child.range, child.id))
@@ -274,7 +285,11 @@ pub(super) fn replace_parents(
             Shard {
                 status: ShardStatus::Open,
                 opened_at: Some(closed_at),
-                created,
+                created: if child.has_final_creation_time() {
+                    child.created
+                } else {
+                    created
+                },
                 ..child
             },
         );

@@ -116,7 +116,7 @@ operator:
     # ServiceAccount of that operator: <fullname>-operator.
     serviceAccountName: anabranch-operator
   # Number of operator pods. With two, one is the leader and the other on standby. With one, changes to streams wait while it
-  # restarts. If the leader is lost during a reshard, puts to the affected shards can fail until an operator leads again.
+  # restarts. Puts and reads continue without an operator, also in the middle of a reshard.
   replicas: 1
   # CPU and memory of each pod.
   resources:

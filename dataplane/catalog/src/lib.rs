@@ -7,6 +7,7 @@
 pub mod autoscaler;
 mod backup_report;
 mod changes;
+mod handovers;
 mod internal_stream;
 mod local;
 pub mod manifests;
@@ -19,13 +20,14 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Change, ChangeError, Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::{PodName, Timestamp};
+use anabranch_domain::{PodName, ShardId, Timestamp};
 use anabranch_store::StoreError;
 pub use autoscaler::Autoscaler;
 use autoscaler::ScalingReport;
 pub use backup_report::{BackupReport, BackupState, PartialRestore};
 pub use changes::{StreamChange, stream_changes};
 use futures_util::future::BoxFuture;
+pub use handovers::{HandoverCatalog, PodLogs};
 pub use internal_stream::InternalStream;
 pub use local::LocalCatalog;
 pub use resharding::{Executor, arm_failpoints};
@@ -50,6 +52,15 @@ pub trait Catalog: Send + Sync + 'static {
 
     /// Notifies of each new snapshot, with its version.
     fn subscribe(&self) -> watch::Receiver<u64>;
+
+    /// Says that the log of `shard` seems to be closed, so that a snapshot may show its children sooner. Cheap.
+    fn note_closed(&self, _stream: &Stream, _shard: ShardId) {}
+
+    /// Adds the open shards that only the shard pods know to the snapshot. Returns whether it then has all of `stream`.
+    /// Takes seconds if a pod is silent.
+    fn find_new_shards<'a>(&'a self, _stream: &'a Stream) -> BoxFuture<'a, bool> {
+        Box::pin(std::future::ready(true))
+    }
 
     /// Whether the snapshot is known to be up to date. While it is not, for example during an outage of the Kubernetes
     /// API, an object that is missing in the snapshot may exist.

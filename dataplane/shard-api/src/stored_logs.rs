@@ -184,6 +184,10 @@ fn logs_from(pod: &PodName, response: &pb::ListLogsResponse) -> Result<StoredLog
 }
 
 impl RemoteShards {
+    pub fn pods_with_address(&self) -> Vec<PodName> {
+        self.addresses.pods()
+    }
+
     pub async fn stored_logs(&self, pod: &PodName) -> Result<StoredLogs, VolumeError> {
         let listed = async { self.client(pod)?.list_logs(pb::ListLogsRequest {}).await };
         let response = match within(CALL_TIMEOUT, listed).await {

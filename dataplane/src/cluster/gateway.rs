@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::Catalog;
+use anabranch_catalog::{Catalog, HandoverCatalog};
 use anabranch_catalog_kube::{
     BucketStates, CatalogConfig, CatalogObjects, ChannelPipes, Client, KubernetesCatalog,
     NewStreamDefaults, Role, TokenReviews,
@@ -240,15 +240,22 @@ async fn services(
     );
     let cache = StateCache::new(options.state_dir.clone());
     let token_key = follow_token_key(path, secret, delay, cache, process).await?;
+    let catalog = HandoverCatalog::new(
+        Arc::clone(catalog) as _,
+        Arc::clone(&shards) as _,
+        Arc::clone(&shards) as _,
+    );
+    let completing = Arc::clone(&catalog).run();
+    process.background.spawn("handovers", completing);
     Ok(Arc::new(Services {
         queues: Queues::new(
-            Arc::clone(catalog) as _,
+            Arc::clone(&catalog) as _,
             Arc::clone(&shards) as _,
             Arc::clone(&shards) as _,
             Arc::new(SystemClock),
             Arc::clone(&entropy),
         ),
-        catalog: Arc::clone(catalog) as Arc<dyn Catalog>,
+        catalog: catalog as Arc<dyn Catalog>,
         pipes: None,
         channels: options.channels.then(|| channels(options, client, process)),
         subscriptions: Subscriptions::new(options.bounds.subscriptions),

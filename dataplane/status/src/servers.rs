@@ -46,14 +46,14 @@ pub(crate) fn unknown_keys(catalog: &Snapshot, keys: &KeyFile) -> Vec<ServerProb
     problems
 }
 
-/// A problem for each shard that still gets puts, although its log is `closed`. Only an operator opens its children.
+/// A problem for each shard that still gets puts, although its log is `closed`. The catalog of a gateway shows completed handovers.
 pub(crate) fn abandoned_handovers(
     catalog: &Snapshot,
     closed: &BTreeSet<ShardUid>,
 ) -> Vec<ServerProblem> {
     let problem = ServerProblem::error(
-        "Puts fail, because a reshard has closed the shard and no operator runs to open its children.".to_owned(),
-        "The next operator finishes the reshard. Check the pods of the operator, and the Kubernetes API.",
+        "Puts fail or wait, because a reshard has closed the shard and its children are not open yet.".to_owned(),
+        "The gateways open them when most of their pods answer. A reshard of release 0.3 needs the operator. Check the shard pods and the operator.",
     );
     let shards = catalog.streams.values().flat_map(|it| it.shards.values());
     let parents = shards.filter(|it| it.status.is_routable() && closed.contains(&it.uid));

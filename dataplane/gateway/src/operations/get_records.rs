@@ -31,7 +31,7 @@ pub(crate) async fn execute(
 ) -> Result<Bytes, ApiError> {
     let iterator = shard_iterators::open(services, &input.shard_iterator)?;
     if let Some(stream) = services.snapshot().streams.get(&iterator.stream) {
-        position::wait_for_shard(services, Arc::clone(stream), iterator.shard).await;
+        position::wait_for_shard(services, Arc::clone(stream), iterator.shard).await?;
     }
     let (stream, shard) = find(services, &iterator)?;
     let now = services.now();

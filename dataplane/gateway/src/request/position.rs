@@ -1,15 +1,17 @@
 //! Starting positions of `GetShardIterator` and `SubscribeToShard`. Both operations have the same rules and messages.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream};
+use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream, StreamStatus};
 use anabranch_domain::iterator::Position;
 use anabranch_domain::sequence_number::{ClientSequenceNumber, SequenceNumberVersion};
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{ReadError, ReadFrom, Resume};
 use anabranch_wire::{ApiError, ErrorKind};
-use tokio::time::{Instant, timeout_at};
+use futures_util::future::{Either, select};
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::error;
 
 use crate::request::change;
@@ -156,26 +158,55 @@ pub(crate) fn has_ended(snapshot: &Snapshot, stream: &Stream, shard: ShardId) ->
 /// Waits briefly until the catalog shows the end of a shard whose log is closed. A reader that got the end earlier
 /// would find no children.
 pub(crate) async fn wait_for_end(services: &Services, stream: &Stream, shard: ShardId) {
+    if !has_ended(&services.snapshot(), stream, shard) {
+        services.catalog.note_closed(stream, shard);
+    }
     change::wait_until(services, |snapshot| has_ended(snapshot, stream, shard)).await;
 }
 
-/// Waits briefly for a child shard that another gateway may know already. Returns the newest state of the stream.
+/// Waits for a child shard that another gateway may know already. Returns the newest state of the stream.
 pub(crate) async fn wait_for_shard(
     services: &Services,
     stream: Arc<Stream>,
     shard: ShardId,
-) -> Arc<Stream> {
+) -> Result<Arc<Stream>, ApiError> {
     let is_single_server = services.catalog.opened_at().is_some();
-    if is_single_server || shard < stream.next_shard {
-        return stream;
+    if is_single_server || !may_be_new(&stream, shard) {
+        return Ok(stream);
+    }
+    let parent = stream.shards.get(&shard).and_then(|child| child.parent);
+    if let Some(parent) = parent {
+        services.catalog.note_closed(&stream, parent);
     }
     let is_known = |snapshot: &Snapshot| {
         let newest = snapshot.still_serving(&stream);
-        newest.is_none_or(|newest| shard < newest.next_shard)
+        newest.is_none_or(|newest| !may_be_new(newest, shard))
     };
     change::wait_until(services, is_known).await;
+    // The Kinesis Client Library takes a shard that does not exist for one that has ended, and skips its records.
+    if parent.is_none() && !is_known(&services.snapshot()) {
+        let mut changes = services.catalog.subscribe();
+        let known =
+            async { while !is_known(&services.snapshot()) && changes.changed().await.is_ok() {} };
+        let known = pin!(known);
+        let search = select(known, services.catalog.find_new_shards(&stream));
+        let searched = timeout(SHARD_CREATION_TIMEOUT, search).await;
+        let has_all = matches!(searched, Ok(Either::Right((true, _))));
+        if !has_all && !is_known(&services.snapshot()) {
+            return Err(ApiError::bare(ErrorKind::InternalFailure));
+        }
+    }
     let newest = services.snapshot().still_serving(&stream).cloned();
-    newest.unwrap_or(stream)
+    Ok(newest.unwrap_or(stream))
+}
+
+/// Whether `shard` may be an open child that `stream` does not show as such yet.
+fn may_be_new(stream: &Stream, shard: ShardId) -> bool {
+    match stream.shards.get(&shard) {
+        Some(known) => known.status == ShardStatus::Creating,
+        // A child appears only together with its siblings, so a reshard can leave a gap below the next ID.
+        None => shard >= stream.next_shard || stream.status == StreamStatus::Updating,
+    }
 }
 
 /// How long a read waits for a child shard that is still being created. Another gateway may list it already, and the
@@ -183,7 +214,7 @@ pub(crate) async fn wait_for_shard(
 const SHARD_CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Finds a shard to read, and its stream. Waits for a child shard that is still being created, because its creation
-/// time, which is part of all its sequence numbers, is not final before. `number` is the reader's position in the shard.
+/// time, which is part of all its sequence numbers, may change until then. `number` is the reader's position in the shard.
 pub(crate) async fn find_created_shard(
     services: &Services,
     stream: Arc<Stream>,
@@ -198,7 +229,7 @@ pub(crate) async fn find_created_shard(
     }
     let mut changes = services.catalog.subscribe();
     let mut stream = match text.parse() {
-        Ok(shard) => wait_for_shard(services, stream, shard).await,
+        Ok(shard) => wait_for_shard(services, stream, shard).await?,
         Err(_) => stream,
     };
     let deadline = Instant::now() + SHARD_CREATION_TIMEOUT;

@@ -123,6 +123,9 @@ async fn attempt(
     let (mut unclear, mut counts) = (Vec::new(), Counts::default());
     for (mut part, result) in parts.into_iter().zip(results) {
         set_throttled(&mut part, &result.throttled, tracker, &mut counts);
+        if matches!(result.outcome, Some(Err(AppendError::Closed { .. }))) {
+            services.catalog.note_closed(stream, part.shard.id);
+        }
         match result.outcome {
             None => {}
             Some(Err(error)) if error.retry() == Retry::WithSameToken => {

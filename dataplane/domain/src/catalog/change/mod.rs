@@ -7,6 +7,7 @@ mod consumers;
 mod create_stream;
 mod delete_stream;
 mod encryption;
+mod handover;
 mod merge_shards;
 mod monitoring;
 mod queues;
@@ -29,6 +30,7 @@ pub use consumers::{ConsumerBecameActive, ConsumerDeleted, DeregisterConsumer, R
 pub use create_stream::{CreateStream, StreamBecameActive};
 pub use delete_stream::{DeleteStream, StreamDeleted};
 pub use encryption::{StartStreamEncryption, StopStreamEncryption};
+pub use handover::Handover;
 pub use merge_shards::MergeShards;
 pub use monitoring::{DisableEnhancedMonitoring, EnableEnhancedMonitoring};
 pub use queues::{CreateQueue, DeadLetters, DeleteQueue, UpdateQueue};

@@ -1,0 +1,388 @@
+//! The catalog of a gateway: the stored one, with the handovers that are complete in the logs.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anabranch_domain::catalog::{Change, Handover, Snapshot, Stream, StreamStatus};
+use anabranch_domain::quota::ShardLimits;
+use anabranch_domain::{PodName, ShardId, StreamName, StreamUid, Timestamp};
+use anabranch_shard_api::ShardLogs;
+use arc_swap::ArcSwap;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tracing::debug;
+
+use super::completion::Completion;
+use super::discovery::{Listing, PodLogs};
+use super::overlay::{Completed, Overlay};
+use crate::autoscaler::ScalingReport;
+use crate::{BackupReport, Catalog, CatalogError, RecoveryNeeded};
+
+/// How often the parents of running operations are checked. A request that meets a closed one does not wait for this.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// After an attempt that did not complete its handover. Every waiting put asks for the next one.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Enough to get past a silent pod, and for an election.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Between two surveys. Each one lists all logs of all pods.
+const SURVEY_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// Between the surveys that no request asks for, while the stored catalog may be outdated.
+const OUTAGE_SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a silent pod, or a child without a majority, can delay the next survey.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Shows a split or merge as finished as soon as its logs allow that. [`Self::run`] must run.
+pub struct HandoverCatalog {
+    stored: Arc<dyn Catalog>,
+    logs: Arc<dyn ShardLogs>,
+    pods: Arc<dyn PodLogs>,
+    overlay: ArcSwap<Overlay>,
+    /// Held while the overlay is replaced, so that an older one never replaces a newer one.
+    update_lock: Mutex<()>,
+    version: watch::Sender<u64>,
+    /// The shards that requests have found closed since [`Self::run`] last looked.
+    noted: Mutex<BTreeMap<StreamName, BTreeSet<ShardId>>>,
+    has_notes: Notify,
+    /// Locked during a survey.
+    last_survey: tokio::sync::Mutex<Option<Survey>>,
+}
+
+struct Survey {
+    began: Instant,
+    listing: Arc<Listing>,
+}
+
+/// What [`HandoverCatalog::run`] does in the background.
+enum Work {
+    Attempt(Handover),
+    Survey,
+}
+
+/// Equal for work that must not run twice at a time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum WorkId {
+    Attempt { stream: StreamUid, epoch: u64 },
+    Survey,
+}
+
+impl Work {
+    const fn id(&self) -> WorkId {
+        match self {
+            Self::Attempt(handover) => WorkId::Attempt {
+                stream: handover.stream_uid,
+                epoch: handover.epoch,
+            },
+            Self::Survey => WorkId::Survey,
+        }
+    }
+}
+
+impl HandoverCatalog {
+    pub fn new(
+        stored: Arc<dyn Catalog>,
+        logs: Arc<dyn ShardLogs>,
+        pods: Arc<dyn PodLogs>,
+    ) -> Arc<Self> {
+        let snapshot = stored.snapshot();
+        Arc::new(Self {
+            version: watch::Sender::new(snapshot.version),
+            overlay: ArcSwap::from_pointee(Overlay::new(snapshot, Vec::new())),
+            stored,
+            logs,
+            pods,
+            update_lock: Mutex::default(),
+            noted: Mutex::default(),
+            has_notes: Notify::new(),
+            last_survey: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// Completes handovers and notifies the subscribers, until the future is dropped.
+    pub async fn run(self: Arc<Self>) {
+        let mut versions = self.stored.subscribe();
+        versions.mark_changed();
+        let mut polls = interval(POLL_INTERVAL);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut outage_polls = interval(OUTAGE_SURVEY_INTERVAL);
+        outage_polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut running = FuturesUnordered::new();
+        let mut busy = HashSet::new();
+        loop {
+            let due = tokio::select! {
+                Ok(()) = versions.changed() => {
+                    self.publish(None);
+                    continue;
+                }
+                Some(id) = running.next() => {
+                    busy.remove(&id);
+                    continue;
+                }
+                () = self.has_notes.notified() => self.work_for_notes(),
+                _ = polls.tick() => self.work_for_reshards(),
+                _ = outage_polls.tick() => self.work_for_outage(),
+            };
+            let new = due.into_iter().filter(|work| busy.insert(work.id()));
+            running.extend(new.map(|work| self.perform(work)));
+        }
+    }
+
+    fn work_for_reshards(&self) -> Vec<Work> {
+        let snapshot = self.snapshot();
+        let streams = snapshot.streams.values();
+        let updating = streams.filter(|it| it.status == StreamStatus::Updating);
+        let handovers = updating.flat_map(|it| Handover::running(it));
+        handovers.map(Work::Attempt).collect()
+    }
+
+    fn work_for_outage(&self) -> Vec<Work> {
+        let is_needed = !self.stored.is_current() && !self.snapshot().streams.is_empty();
+        Vec::from_iter(is_needed.then_some(Work::Survey))
+    }
+
+    fn work_for_notes(&self) -> Vec<Work> {
+        let noted = std::mem::take(&mut *lock(&self.noted));
+        let snapshot = self.snapshot();
+        let mut due = Vec::new();
+        for (name, mut closed) in noted {
+            let Some(stream) = snapshot.streams.get(&name) else {
+                continue;
+            };
+            for handover in Handover::running(stream) {
+                let noted_before = closed.len();
+                closed.retain(|id| handover.parents.iter().all(|it| it.id != *id));
+                if closed.len() < noted_before {
+                    due.push(Work::Attempt(handover));
+                }
+            }
+            if closed.iter().any(|id| lacks_children(stream, *id)) {
+                due.push(Work::Survey);
+            }
+        }
+        due
+    }
+
+    async fn perform(&self, work: Work) -> WorkId {
+        let id = work.id();
+        match work {
+            Work::Survey => drop(self.survey().await),
+            Work::Attempt(handover) => {
+                if !self.attempt(handover).await {
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+        id
+    }
+
+    /// Returns whether the handover is complete.
+    async fn attempt(&self, handover: Handover) -> bool {
+        let completion = Completion {
+            logs: &*self.logs,
+            handover: &handover,
+        };
+        let stream = &handover.stream;
+        let epoch = handover.epoch;
+        match timeout(ATTEMPT_TIMEOUT, completion.run()).await {
+            Ok(Ok(Some(last_arrival))) => {
+                debug!(%stream, epoch, "handover completed");
+                self.publish(Some(Completed {
+                    handover: Arc::new(handover),
+                    last_arrival,
+                }));
+                return true;
+            }
+            Ok(Ok(None)) => {}
+            Ok(Err(failure)) => debug!(%stream, epoch, %failure, "handover failed, retrying"),
+            Err(_) => debug!(%stream, epoch, "handover timed out, retrying"),
+        }
+        false
+    }
+
+    /// Completes the handovers that the pods show, and returns their logs. Concurrent callers share a survey that begins
+    /// after their calls.
+    async fn survey(&self) -> Arc<Listing> {
+        let asked_at = Instant::now();
+        let mut last = self.last_survey.lock().await;
+        match &*last {
+            Some(survey) if survey.began > asked_at => return Arc::clone(&survey.listing),
+            Some(survey) => sleep_until(survey.began + SURVEY_INTERVAL_MIN).await,
+            None => {}
+        }
+        let began = Instant::now();
+        let mut listing = Listing::default();
+        // The next survey continues what takes longer.
+        let _ = timeout(SURVEY_TIMEOUT, self.follow_logs(&mut listing)).await;
+        let listing = Arc::new(listing);
+        *last = Some(Survey {
+            began,
+            listing: Arc::clone(&listing),
+        });
+        listing
+    }
+
+    /// Attempts each handover once, as soon as the answers show it. Its children may be the parents of the next one.
+    async fn follow_logs(&self, listing: &mut Listing) {
+        let mut answers: FuturesUnordered<_> = self.pods.list().into_iter().collect();
+        let mut attempts = FuturesUnordered::new();
+        let mut tried = HashSet::new();
+        loop {
+            tokio::select! {
+                Some(logs) = answers.next() => listing.add(logs),
+                Some(()) = attempts.next() => {}
+                else => return,
+            }
+            let snapshot = self.snapshot();
+            for handover in listing.handovers(&snapshot) {
+                let parents: Vec<_> = handover.parents.iter().map(|it| it.uid).collect();
+                if tried.insert(parents) && self.may_complete(&snapshot, &handover) {
+                    attempts.push(self.attempt_discovered(handover));
+                }
+            }
+        }
+    }
+
+    /// False if the catalog contradicts the logs, or the operator has found volumes that it does not trust.
+    fn may_complete(&self, snapshot: &Snapshot, handover: &Handover) -> bool {
+        let stream = &snapshot.streams[&handover.stream];
+        let need = self.stored.recovery_needed(stream);
+        snapshot.with_handover(handover, Timestamp::EPOCH).is_some()
+            && !need.is_some_and(|it| it.is_stopped)
+    }
+
+    async fn attempt_discovered(&self, handover: Handover) {
+        let completion = Completion {
+            logs: &*self.logs,
+            handover: &handover,
+        };
+        // The other parent of a merge was found by its hash keys. It may have passed them on to the real one.
+        if handover.parents.len() == 1 || completion.close_parents().await.is_ok() {
+            self.attempt(handover).await;
+        }
+    }
+
+    fn publish(&self, completed: Option<Completed>) {
+        self.version.send_replace(self.update(completed).version);
+    }
+
+    /// Returns the newest snapshot, with `completed`.
+    fn update(&self, completed: Option<Completed>) -> Arc<Snapshot> {
+        let _guard = lock(&self.update_lock);
+        let stored = self.stored.snapshot();
+        let mut overlay = Overlay::clone(&self.overlay.load());
+        if !Arc::ptr_eq(&overlay.stored, &stored) {
+            overlay = Overlay::new(stored, overlay.completed);
+        }
+        if let Some(completed) = completed {
+            overlay.add(completed);
+        }
+        let snapshot = Arc::clone(&overlay.snapshot);
+        self.overlay.store(Arc::new(overlay));
+        snapshot
+    }
+}
+
+/// Whether only the pods can tell what replaces the closed shard `id`. An operator of release 0.3 opens its children itself.
+fn lacks_children(stream: &Stream, id: ShardId) -> bool {
+    let reshard = stream.running_reshard().into_iter();
+    let operations = reshard.flat_map(|it| &it.running);
+    let own = operations.filter(|it| it.parents.contains(&id));
+    let children = own.flat_map(|it| &it.children);
+    let mut children = children.filter_map(|child| stream.shards.get(child));
+    let parent = stream.shards.get(&id);
+    parent.is_some_and(|it| it.status.is_routable())
+        && children.all(|it| it.has_final_creation_time())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[warn(clippy::missing_trait_methods)]
+impl Catalog for HandoverCatalog {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        // In this order: the overlay forgets a handover only when the stored catalog has it.
+        let overlay = self.overlay.load();
+        let stored = self.stored.snapshot();
+        if overlay.completed.is_empty() {
+            stored
+        } else if Arc::ptr_eq(&overlay.stored, &stored) {
+            Arc::clone(&overlay.snapshot)
+        } else {
+            self.update(None)
+        }
+    }
+
+    fn commit(&self, change: Change) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
+        self.stored.commit(change)
+    }
+
+    fn subscribe(&self) -> watch::Receiver<u64> {
+        self.version.subscribe()
+    }
+
+    fn note_closed(&self, stream: &Stream, shard: ShardId) {
+        let mut noted = lock(&self.noted);
+        noted.entry(stream.name.clone()).or_default().insert(shard);
+        self.has_notes.notify_one();
+    }
+
+    fn find_new_shards<'a>(&'a self, stream: &'a Stream) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let listing = self.survey().await;
+            let snapshot = self.snapshot();
+            let newest = snapshot.still_serving(stream);
+            newest.is_none_or(|it| listing.confirms_open_shards(it))
+        })
+    }
+
+    fn is_current(&self) -> bool {
+        self.stored.is_current()
+    }
+
+    fn is_operator_down(&self) -> bool {
+        self.stored.is_operator_down()
+    }
+
+    fn opened_at(&self) -> Option<Timestamp> {
+        self.stored.opened_at()
+    }
+
+    fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
+        self.stored.may_place_new_stream_on(pod)
+    }
+
+    fn limits_of(&self, stream: &Stream) -> ShardLimits {
+        self.stored.limits_of(stream)
+    }
+
+    fn rejection(&self, stream: &Stream) -> Option<String> {
+        self.stored.rejection(stream)
+    }
+
+    fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded> {
+        self.stored.recovery_needed(stream)
+    }
+
+    fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {
+        self.stored.scaling(stream)
+    }
+
+    fn report_scaling(&self, stream: &Stream, report: Option<ScalingReport>) {
+        self.stored.report_scaling(stream, report);
+    }
+
+    fn backup(&self) -> Option<Arc<BackupReport>> {
+        self.stored.backup()
+    }
+
+    fn report_backup(&self, report: BackupReport) {
+        self.stored.report_backup(report);
+    }
+
+    fn is_superseded(&self) -> bool {
+        self.stored.is_superseded()
+    }
+}

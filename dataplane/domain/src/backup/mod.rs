@@ -13,6 +13,9 @@ mod status;
 mod stored_catalog;
 mod tail_error;
 
+#[cfg(test)]
+mod point_test;
+
 pub use claim::{Claim, InvalidClaim, Standing};
 pub use collect::{KeptPoints, first_kept};
 pub use coverage::Coverage;

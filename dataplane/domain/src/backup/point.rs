@@ -229,7 +229,11 @@ impl RoundSpans {
                 let follows_gap =
                     previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
                 let loss = (self.has_archived_loss(shard)).then(|| Err(Loss::NotAccepted.into()));
-                let span = match self.reported.get(&shard.uid).or(loss.as_ref()) {
+                let gap = loss.or_else(|| {
+                    let why = || Err("the catalog does not show it as open yet".to_owned().into());
+                    may_be_handed_over(stream, shard, &spans).then(why)
+                });
+                let span = match self.reported.get(&shard.uid).or(gap.as_ref()) {
                     None => match &shard.archive {
                         Some(archive) => archived_span(*archive, &previous),
                         None => previous,
@@ -275,6 +279,18 @@ impl RoundSpans {
             }
         }
     }
+}
+
+/// Whether gateways may put records into `child`, which no round asks yet. `spans` has those of its parents.
+fn may_be_handed_over(
+    stream: &Stream,
+    child: &Shard,
+    spans: &BTreeMap<ShardUid, ShardEnd>,
+) -> bool {
+    let mut parents = child.parents().filter_map(|id| stream.shards.get(&id));
+    child.status == ShardStatus::Creating
+        && child.has_final_creation_time()
+        && parents.all(|parent| spans.get(&parent.uid).is_some_and(|it| it.is_closed))
 }
 
 /// An archive has no checksum, and may end in entries without records. So the span keeps its end.

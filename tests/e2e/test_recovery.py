@@ -190,7 +190,9 @@ def test_objects_from_the_middle_of_a_split_change_no_sequence_number(installati
         patch_status(installation, f"shard/{name}-0", REOPENED)
         for child in (f"shard/{name}-1", f"shard/{name}-2"):
             patch_status(installation, child, {"phase": "Creating", "openedAt": None})
-            spec = {"created": installation.get("shard", f"{name}-0")["spec"]["created"]} | ({} if has_pods else {"replicas": []})
+            # Whole seconds, as of release 0.3, which replaces that time when the child opens.
+            created = installation.get("shard", f"{name}-0")["spec"]["created"].split(".")[0] + ".000Z"
+            spec = {"created": created} | ({} if has_pods else {"replicas": []})
             installation.kubectl("patch", child, "--type=merge", "--patch", json.dumps({"spec": spec}))
     installation.until("the parent is closed", lambda: installation.get("shard", f"{name}-0")["status"].get("closedAt"), 120)
     until_serves(installation, name, listed, sent)

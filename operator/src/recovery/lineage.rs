@@ -80,7 +80,7 @@ struct Member<'a> {
     is_opened: bool,
     /// Whether the logs show that it never had a record.
     is_empty: bool,
-    /// Whether the creation time is from a source that was written after the shard opened.
+    /// Whether the creation time never changed, or is from a source that was written after the shard opened.
     is_created_final: bool,
     /// Whether the time is from an attempt to open the shard. An interrupted attempt is repeated with another time.
     is_created_likely: bool,
@@ -211,6 +211,8 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
     let recorded = closed.or(entry.map(|entry| entry.created));
     let recorded = recorded.or(joined.map(|log| log.created).max());
     shard.created = recorded.unwrap_or(shard.created);
+    let was_always_final = Shard::is_final_time_of_child(shard.created)
+        && logs.iter().all(|log| log.created == shard.created);
     shard.opened_at = shard.opened_at.or(entry.map(|entry| entry.opened_at));
     let with_voters = logs.iter().filter(|log| !log.voters.is_empty());
     let newest = with_voters.max_by_key(|log| log.last_entry);
@@ -241,7 +243,7 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
     Some(Member {
         has_object: object.is_some(),
         is_empty: has_majority && logs.iter().all(is_empty),
-        is_created_final: !is_child || recorded.is_some(),
+        is_created_final: !is_child || recorded.is_some() || was_always_final,
         is_created_likely: shard.opened_at.is_some()
             || logs.iter().any(|log| log.created != shard.created),
         is_opened: !is_child || is_active || shard.opened_at.is_some(),
@@ -303,7 +305,7 @@ fn link_parents(members: &mut Members<'_>) {
     }
 }
 
-/// The catalog sets the creation time of a child again when it opens. Returns the shards for which that time is unknown.
+/// Release 0.3 sets the creation time of a child again when it opens. Returns the shards for which that time is unknown.
 fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> Vec<ShardId> {
     // The catalog opens siblings together, after the last of them is activated, and gives them one time.
     let operation = |it: &Shard| it.parent.unwrap_or(it.id);
@@ -362,7 +364,11 @@ pub(super) fn outdated_children(objects: &[Shard], logs: &[&StoredLog]) -> Vec<S
         uids(|_| true),
         uids(|it| it.summary.phase == ShardPhase::Closed),
     );
-    let used = uids(|it| it.entry.is_some() || it.summary.next_ordinal > 0);
+    // Records alone prove nothing about a child that gateways may open. Only the catalog gives a log its entry.
+    let used = uids(|it| {
+        it.entry.is_some()
+            || (it.summary.next_ordinal > 0 && !Shard::is_final_time_of_child(it.created))
+    });
     let is_outdated = |child: &&Shard| {
         let parents = || child.parents().filter_map(|id| by_id.get(&id));
         // A parent is closed only when its children have pods and logs.

@@ -75,7 +75,10 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
         match lost.shard.status {
             // No client has a position in these.
             _ if stream.name.is_internal() => forced.push((lost, None)),
+            // Gateways may have issued positions in it. It is split like any open shard, once the catalog has opened it.
+            ShardStatus::Creating if lost.shard.has_final_creation_time() => {}
             ShardStatus::Creating => forced.push((lost, None)),
+            ShardStatus::Sealing if awaits_child_logs(stream, lost.shard, volumes) => {}
             ShardStatus::Open => open.push(lost.shard),
             ShardStatus::Sealing | ShardStatus::Closed { .. } => {
                 forced.push((lost, Some(closing(stream, lost.shard))));
@@ -112,6 +115,16 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
     } else {
         Step::Wait
     }
+}
+
+/// Whether the reshard has yet to create a log. After the close, a missing one would count as lost.
+fn awaits_child_logs(stream: &Stream, parent: &Shard, volumes: &Volumes) -> bool {
+    let all = stream.shards.values();
+    let mut children = all.filter(|it| it.parents().any(|id| id == parent.id));
+    children.any(|child| {
+        let mut logs = volumes.logs_of(&stream.name);
+        child.has_final_creation_time() && !logs.any(|log| log.uid == child.uid)
+    })
 }
 
 fn closing(stream: &Stream, parent: &Shard) -> Closing {

@@ -533,6 +533,68 @@ fn a_running_stream_notices_objects_from_the_middle_of_a_split() {
     );
 }
 
+/// A split in a cluster, whose children keep their creation time.
+fn begun_split() -> History {
+    let mut history = History::new(1, 1);
+    let mut stream = history.stream().clone();
+    stream.shards[&id(0)] = Shard {
+        replicas: vec![replica(0).pod],
+        ..Shard::clone(&stream.shards[&id(0)])
+    }
+    .into();
+    history.snapshot = history.snapshot.with_stream(stream).expect("complete");
+    history.request(vec![HashKey::new(MIDDLE)], Vec::new(), "Test");
+    history.begin();
+    history
+}
+
+#[test]
+fn a_forced_recovery_neither_closes_before_the_children_exist_nor_continues_an_active_child() {
+    let history = begun_split();
+    let mut logs = history.logs(true);
+    let step = |logs: &[StoredLog]| {
+        let left = volumes(logs, &[0, 1, 2], &[1, 2]);
+        match next_step(history.stream(), &left) {
+            Step::Force(forced) => forced.iter().map(|it| it.0.shard.id).collect(),
+            _ => Vec::new(),
+        }
+    };
+    assert_eq!(step(&logs[..3]), []);
+    assert_eq!(step(&logs), [id(0)]);
+    for log in &mut logs[3..] {
+        log.summary.phase = ShardPhase::Open;
+    }
+    assert_eq!(step(&logs), [id(0)]);
+}
+
+/// With the objects from before its end, and the logs of children that have records.
+fn handed_over_split() -> (History, Vec<Shard>, Vec<StoredLog>) {
+    let mut history = begun_split();
+    let objects = history.objects();
+    history.now = history.now.plus(Duration::from_mins(1));
+    history.finish();
+    let logs = history.logs(false);
+    (history, objects, logs)
+}
+
+#[test]
+fn records_after_a_handover_are_no_sign_of_a_restore_but_a_catalog_entry_is() {
+    let (history, objects, logs) = handed_over_split();
+    assert_eq!(outdated_children(&objects, &Vec::from_iter(&logs)), []);
+    let later = history.logs(true);
+    let outdated = outdated_children(&objects, &Vec::from_iter(&later));
+    assert_eq!(outdated, [id(1), id(2)]);
+}
+
+#[test]
+fn children_that_only_gateways_have_opened_keep_their_sequence_numbers() {
+    let (history, objects, logs) = handed_over_split();
+    let same = Ok(listed(&history.objects()[1..]));
+    for objects in [&objects[..], &[]] {
+        assert_eq!(rebuilt_exactly(objects, &logs, &[]), same);
+    }
+}
+
 /// Logs in one phase. `None` if their pods do not answer.
 struct InPhase(Option<ShardPhase>);
 

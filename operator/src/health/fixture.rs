@@ -5,11 +5,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_domain::catalog::{
-    Account, CreateStream, Shard, ShardStatus, Snapshot, Stream, StreamBecameActive, StreamMode,
+    Account, BeginOperations, CreateStream, NewOperation, Shard, ShardStatus, Snapshot, SplitShard,
+    Stream, StreamBecameActive, StreamMode,
 };
 use anabranch_domain::health::{PodReport, ReplicaReport};
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamName, StreamUid, Timestamp};
+use anabranch_domain::reshard::Operation;
+use anabranch_domain::{
+    HashKey, PodName, ReplicaId, ShardId, ShardUid, StreamName, StreamUid, Timestamp,
+};
 
 use super::HealthReport;
 use super::tracker::{Answer, Tracker};
@@ -26,6 +30,8 @@ pub(crate) struct Observer {
     pub(crate) pods: BTreeMap<PodName, PodReport>,
     /// The logs that the pods report as closed.
     pub(crate) closed: BTreeSet<ShardUid>,
+    /// The logs that the pods report as not activated.
+    pub(crate) awaiting: BTreeSet<ShardUid>,
     /// The catalog from before the requests of the next round.
     pub(crate) catalog_before: Arc<Snapshot>,
     pub(crate) catalog: Arc<Snapshot>,
@@ -55,6 +61,7 @@ impl Observer {
         Self {
             pods: (0..3).map(|node| (pod(node), report(node))).collect(),
             closed: BTreeSet::new(),
+            awaiting: BTreeSet::new(),
             catalog_before: Arc::clone(&catalog),
             catalog,
             tracker: Tracker::default(),
@@ -79,6 +86,45 @@ impl Observer {
         self.catalog = Arc::new(catalog);
     }
 
+    /// Begins a split of the shard, and creates the logs of the children.
+    pub(crate) fn begin_split(&mut self) {
+        let stream = self.stream().clone();
+        let at = HashKey::new(7);
+        let split = SplitShard {
+            stream: stream.name.clone(),
+            shard: ShardId::FIRST,
+            new_starting_hash_key: at,
+            reason: "test".to_owned(),
+        };
+        let children = [2, 3].map(ShardUid::from_bits);
+        let begin = BeginOperations {
+            stream: stream.name.clone(),
+            uid: stream.uid,
+            reshard: stream.next_reshard,
+            operations: vec![NewOperation {
+                operation: Operation::split_in_two(ShardId::FIRST, at),
+                child_uids: children.to_vec(),
+            }],
+        };
+        let (requested, _) = self.catalog.apply(&split.into(), NOW).expect("accepted");
+        let (splitting, _) = requested.apply(&begin.into(), NOW).expect("accepted");
+        let mut stream = Stream::clone(&splitting.streams[&stream.name]);
+        for shard in stream.shards.clone().values() {
+            let placed = Shard {
+                replicas: (0..3).map(pod).collect(),
+                ..Shard::clone(shard)
+            };
+            stream.shards.insert(placed.id, placed.into());
+        }
+        self.catalog = Arc::new(splitting.with_stream(stream).expect("complete"));
+        for report in self.pods.values_mut() {
+            let replica = report.replicas[&SHARD].clone();
+            let logs = children.map(|uid| (uid, replica.clone()));
+            report.replicas.extend(logs);
+        }
+        self.awaiting.extend(children);
+    }
+
     pub(crate) fn replica(&mut self, ordinal: u64) -> &mut ReplicaReport {
         let report = self.pods.get_mut(&pod(ordinal)).expect("a pod");
         let replica = report.replicas.get_mut(&SHARD).and_then(Option::as_mut);
@@ -99,6 +145,7 @@ impl Observer {
                 catalog_before: Arc::clone(&self.catalog_before),
                 report: self.pods.get(&pod).cloned(),
                 closed: self.closed.clone(),
+                awaiting: self.awaiting.clone(),
             };
             self.tracker.record(pod, answer);
         }

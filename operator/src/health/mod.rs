@@ -22,4 +22,4 @@ mod tracker_test;
 pub use metrics::HealthMetrics;
 pub use monitor::HealthMonitor;
 pub use publish::HealthPublisher;
-pub use report::{HealthReport, ObservedShard};
+pub use report::{HandoverState, HealthReport, ObservedShard};

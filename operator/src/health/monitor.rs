@@ -138,11 +138,13 @@ impl HealthMonitor {
             catalog_before,
             report: None,
             closed: BTreeSet::new(),
+            awaiting: BTreeSet::new(),
         };
         match self.remote.pod_answer(&pod).await {
             Ok(of_pod) => {
                 answer.report = Some(of_pod.report);
                 answer.closed = of_pod.closed;
+                answer.awaiting = of_pod.awaiting;
             }
             Err(failure) => debug!(%pod, failure, "pod is unreachable"),
         }
@@ -157,7 +159,7 @@ impl HealthMonitor {
                     *uid,
                     it.lasting_writes,
                     it.has_lasting_fault,
-                    it.has_stalled_handover,
+                    it.handover,
                     it.has_accepted_writes,
                 )
             })

@@ -34,10 +34,18 @@ pub struct ObservedShard {
     pub lasting_writes: Writes,
     /// Whether a voter has not been caught up for as long.
     pub has_lasting_fault: bool,
-    /// Whether its log has been closed for longer than a handover takes, and its children are not open.
-    pub has_stalled_handover: bool,
+    /// Set while its log is closed, and the catalog does not show that yet.
+    pub handover: Option<HandoverState>,
     /// Whether this operator has ever seen it accept writes.
     pub has_accepted_writes: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HandoverState {
+    /// The children are active, or an ordinary handover would not be over yet.
+    Timely,
+    /// Puts wait or fail.
+    Stalled,
 }
 
 impl ObservedShard {

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream};
+use anabranch_domain::catalog::{Handover, Shard, ShardStatus, Snapshot, Stream};
 use anabranch_domain::health::{
     PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, has_logs, highest_ordinal,
     shards_with_logs,
 };
 use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
 
-use super::{HealthReport, ObservedShard};
+use super::{HandoverState, HealthReport, ObservedShard};
 
 /// A fault reaches conditions and metrics after this time. An election or one late answer is over
 /// by then.
@@ -32,6 +32,8 @@ pub(super) struct Answer {
     pub(super) report: Option<PodReport>,
     /// The logs that are closed on the pod.
     pub(super) closed: BTreeSet<ShardUid>,
+    /// The logs that are not activated on the pod.
+    pub(super) awaiting: BTreeSet<ShardUid>,
 }
 
 /// Since when a shard has had each kind of fault.
@@ -47,7 +49,7 @@ struct Faults {
 }
 
 impl Faults {
-    fn has_stalled_handover(&self, now: Instant) -> bool {
+    fn has_lasting_handover(&self, now: Instant) -> bool {
         self.of_handover
             .is_some_and(|at| at + HANDOVER_TIME_MAX <= now)
     }
@@ -91,6 +93,7 @@ impl Tracker {
         let (mut ordinals, mut all_faults) = (HashMap::new(), HashMap::new());
         for stream in catalog.streams.values() {
             let known_voters = known_voters(&stream.name);
+            let handed_over = self.handed_over(stream);
             for shard in shards_with_logs(stream, wall_clock) {
                 if !self.is_observed(stream, shard) {
                     report
@@ -111,6 +114,13 @@ impl Tracker {
                 let (faults, writes) = self.faults_of(shard, &health, now);
                 let is_lasting =
                     |since: Option<Instant>| since.is_some_and(|it| it + LASTING <= now);
+                let is_stalled =
+                    faults.has_lasting_handover(now) && !handed_over.contains(&shard.uid);
+                let handover = if is_stalled {
+                    HandoverState::Stalled
+                } else {
+                    HandoverState::Timely
+                };
                 let observed = ObservedShard {
                     stream: stream.name.clone(),
                     shard: Arc::clone(shard),
@@ -120,7 +130,7 @@ impl Tracker {
                         Writes::Accepted
                     },
                     has_lasting_fault: is_lasting(faults.of_voters),
-                    has_stalled_handover: faults.has_stalled_handover(now),
+                    handover: faults.of_handover.map(|_| handover),
                     has_accepted_writes: faults.has_accepted_writes,
                     health,
                 };
@@ -142,7 +152,7 @@ impl Tracker {
     ) -> bool {
         let is_known = |it: &Faults| {
             it.has_accepted_writes
-                || it.has_stalled_handover(now)
+                || it.has_lasting_handover(now)
                 || it.of_writes.is_some_and(|at| at + LASTING <= now)
         };
         let streams = catalog.streams.values();
@@ -180,6 +190,20 @@ impl Tracker {
         };
         let mut answers = shard.replicas.iter().map(|pod| self.answers.get(pod));
         is_known || answers.all(|answer| answer.is_some_and(is_later))
+    }
+
+    /// The parents whose children take the puts of the gateways, although the catalog has not opened them.
+    fn handed_over(&self, stream: &Stream) -> BTreeSet<ShardUid> {
+        let is_active = |child: &Arc<Shard>| {
+            let mut answers = child.replicas.iter().filter_map(|it| self.answers.get(it));
+            answers.any(|answer| {
+                let replica = (answer.report.as_ref()).and_then(|it| it.replicas.get(&child.uid));
+                replica.is_some_and(Option::is_some) && !answer.awaiting.contains(&child.uid)
+            })
+        };
+        let complete = Handover::running(stream).filter(|it| it.children.iter().all(is_active));
+        let parents = complete.flat_map(|it| it.parents);
+        parents.map(|parent| parent.uid).collect()
     }
 
     fn is_closed(&self, shard: &Shard) -> bool {

@@ -7,7 +7,7 @@ use anabranch_domain::health::Writes;
 
 use super::status::ObservedHealth;
 use crate::health::conditions::{list, not_ready, under_replication};
-use crate::health::{HealthReport, ObservedShard};
+use crate::health::{HandoverState, HealthReport, ObservedShard};
 
 pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport) -> ObservedHealth {
     if !stream.is_serving() {
@@ -25,12 +25,15 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
     let pods = shards.iter().flat_map(|it| &it.shard.replicas);
     let low_disks = pods.filter(|pod| report.low_disks.contains(*pod));
     let open = stream.shards.values().filter(|it| it.status.is_routable());
-    let observed = open.map(|it| report.shards.get(&it.uid));
+    let observed: Vec<_> = open.map(|it| report.shards.get(&it.uid)).collect();
     let is_observed =
         |it: &ObservedShard| it.has_accepted_writes && lacking_key(stream, it, report).is_some();
-    let unobserved = observed.filter(|it| !it.is_some_and(is_observed));
+    let closed = observed.iter().flatten();
+    let closed = closed.filter(|it| it.handover.is_some() && is_observed(it));
+    let unobserved = observed.iter().filter(|it| !it.is_some_and(is_observed));
     ObservedHealth {
         unobserved: u32::try_from(unobserved.count()).unwrap_or(u32::MAX),
+        closed_parents: u32::try_from(closed.count()).unwrap_or(u32::MAX),
         not_ready: not_ready(&shards)
             .or_else(|| stalled_handover(stream, report))
             .or_else(|| unknown_key(stream, report)),
@@ -57,7 +60,7 @@ fn awaited_pods(stream: &Stream, report: &HealthReport) -> String {
 fn stalled_handover(stream: &Stream, report: &HealthReport) -> Option<ConditionUpdate> {
     let open = stream.shards.values().filter(|it| it.status.is_routable());
     let observed = open.filter_map(|it| report.shards.get(&it.uid));
-    let stalled = observed.filter(|it| it.has_stalled_handover);
+    let stalled = observed.filter(|it| it.handover == Some(HandoverState::Stalled));
     let parents = list(stalled.map(ObservedShard::name));
     (!parents.is_empty()).then(|| {
         let text = format!(
@@ -162,13 +165,14 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_parent_counts_as_taking_puts_only_during_an_ordinary_handover() {
+    fn a_closed_parent_takes_no_puts_and_ends_the_readiness_if_that_lasts() {
         let mut observer = Observer::new();
         observer.set_status(ShardStatus::Sealing);
         let healthy = ObservedHealth::default();
         assert_eq!(after(&mut observer, 30), healthy, "its log is still open");
         observer.closed.insert(SHARD);
-        assert_eq!(after(&mut observer, 3), healthy);
+        let timely = after(&mut observer, 3);
+        assert_eq!((timely.closed_parents, timely.not_ready), (1, None));
         observer.closed.clear();
         let not_ready = after(&mut observer, 1).not_ready.expect("not ready");
         assert_eq!(not_ready.reason, Reason::Resharding);
@@ -179,6 +183,20 @@ mod tests {
             closed_at: parent.created,
         });
         assert_eq!(after(&mut observer, 1), healthy);
+    }
+
+    #[test]
+    fn a_handover_that_the_gateways_have_completed_is_not_stalled() {
+        let mut observer = Observer::new();
+        observer.rounds(1);
+        observer.begin_split();
+        observer.closed.insert(SHARD);
+        assert!(after(&mut observer, 10).not_ready.is_some());
+        observer.awaiting.pop_first();
+        assert!(after(&mut observer, 1).not_ready.is_some(), "one child");
+        observer.awaiting.clear();
+        let complete = after(&mut observer, 1);
+        assert_eq!((complete.closed_parents, complete.not_ready), (1, None));
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub(super) struct ObservedHealth {
     pub(super) not_ready: Option<ConditionUpdate>,
     /// The number of open shards that have not been seen to accept writes yet.
     pub(super) unobserved: u32,
+    /// The number of other open shards whose logs a reshard has closed.
+    pub(super) closed_parents: u32,
     /// The unreachable pods that new shards wait for.
     pub(super) awaited_pods: String,
     /// Shards of which no replica has the log, with their hash key ranges.
@@ -221,14 +223,19 @@ fn ready_while_serving(
         return not_ready.clone();
     }
     let (kind, open) = (ConditionType::Ready, stream.open_shard_count());
+    let taking = open.saturating_sub(health.unobserved + health.closed_parents);
     if health.unobserved == 0 {
-        let text = format!("all {open} open shards take puts");
+        let text = if taking == open {
+            format!("all {open} open shards take puts")
+        } else {
+            format!(
+                "{taking} of {open} open shards take puts, and the others hand over to their children"
+            )
+        };
         return ConditionUpdate::holds(kind, Reason::AsExpected, text);
     }
-    let text = format!(
-        "{} of {open} open shards take puts, and the others are not observed yet",
-        open.saturating_sub(health.unobserved)
-    );
+    let text =
+        format!("{taking} of {open} open shards take puts, and the others are not observed yet");
     match before {
         Some(Reason::AsExpected) => ConditionUpdate::holds(kind, Reason::AsExpected, text),
         Some(reason) if reason == Reason::Adopting || follows_from_health(reason) => {
@@ -476,6 +483,17 @@ mod tests {
         let ready = ready(Some(&stream), &Decision::None, &health, None);
         let progressing = progressing(Some(&stream), &Decision::None, &health);
         assert!(ready.message.ends_with("(p-2)") && progressing.message.ends_with("(p-2)"));
+    }
+
+    #[test]
+    fn a_closed_parent_is_not_counted_as_taking_puts() {
+        let health = ObservedHealth {
+            closed_parents: 1,
+            ..ObservedHealth::default()
+        };
+        let observer = Observer::new();
+        let ready = ready(Some(observer.stream()), &Decision::None, &health, None);
+        assert!(ready.message.starts_with("0 of 1 open shards take puts"));
     }
 
     #[test]

@@ -25,13 +25,14 @@ SETUP = Path(__file__).parents[2] / "tools/setup"
 ACCOUNT, KEY = "shop", b"k" * 32
 
 
-def create_container(endpoint: str) -> None:
-    headers = {"x-ms-date": email.utils.formatdate(usegmt=True), "x-ms-version": "2023-11-03"}
+def put_to_azure(endpoint: str, path: str) -> None:
+    """Creates the container `streams`, or an empty blob in it."""
+    headers = {"x-ms-blob-type": "BlockBlob", "x-ms-date": email.utils.formatdate(usegmt=True), "x-ms-version": "2023-11-03"}
     signed = ["PUT", *[""] * 11, *(f"{name}:{value}" for name, value in headers.items())]
-    signed += [f"/{ACCOUNT}/{ACCOUNT}/streams", "restype:container"]
+    signed += [f"/{ACCOUNT}/{ACCOUNT}/streams{path}".replace("?restype=", "\nrestype:")]
     signature = base64.b64encode(hmac.digest(KEY, "\n".join(signed).encode(), "sha256")).decode()
     headers["Authorization"] = f"SharedKey {ACCOUNT}:{signature}"
-    request = urllib.request.Request(f"{endpoint}/streams?restype=container", headers=headers, method="PUT")
+    request = urllib.request.Request(f"{endpoint}/streams{path}", headers=headers, method="PUT")
     assert urllib.request.urlopen(request, timeout=30).status == 201
 
 
@@ -46,7 +47,7 @@ def azure(tmp_path: Path) -> Iterator[Site]:
     azurite = Service(command, port=port, env={"AZURITE_ACCOUNTS": f"{ACCOUNT}:{key}"})
     azurite.cwd = tmp_path
     with azurite:
-        create_container(endpoint)
+        put_to_azure(endpoint, "?restype=container")
         site = Site(tmp_path, "az://streams/test", env)
         yield site
         site.discard()
@@ -87,3 +88,17 @@ def test_records_leave_the_volume_and_return_after_a_restore(request, cloud):
     site.run("backup", "verify", site.url)
     site.lose_server()
     assert read(site.recover()) == [*written, b"in a tail"]
+
+
+@pytest.mark.nightly
+@pytest.mark.timeout(600)
+def test_odd_keys_in_azure_stop_neither_deletions_nor_a_restore(azure):
+    for folder in ("points", "owners", "catalogs", "shards"):
+        for key in ("/x", "old/", "old-2/", "%F0%9F%98%80", "%EF%BC%A1"):
+            put_to_azure(azure.env["ANABRANCH_OBJECT_STORE_ENDPOINT"], f"/test/{folder}/{key}")
+    put(azure.start("--restore-window", "1s"), b"one")
+    first = azure.back_up()["time"]
+    oldest = lambda: json.loads(azure.run("backup", "status", azure.url, "-o", "json").stdout)["oldestPoint"]  # noqa: E731
+    k.eventually(lambda: oldest() > first, what="the deletion of a point")
+    azure.lose_server()
+    assert read(azure.recover()) == [b"one"]

@@ -69,6 +69,7 @@ def test_a_response_that_is_cut_or_refused_ends_a_restore_with_its_cause(site: S
         ("LIST", 200, error("InternalError"), "is not a listing"),
         ("LIST", 400, error("ExpiredToken"), "denies access"),
         ("LIST", 501, error("NotImplemented"), "rejects the request (501"),
+        ("GET", 502, " " * (17 << 20), "larger than 16 MiB"),
         ("GET", 403, error("InvalidObjectState"), "restore the archived objects"),
     ]:
 

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use self::listing::Page;
 pub(crate) use self::transport::CloudTransport;
 use crate::aws::{IdentityError, Refusal};
+use crate::transfer::TransferError;
 use crate::{Backend, BucketError, Listed, cause};
 
 mod listing;
@@ -69,8 +70,8 @@ impl<S> Cloud<S> {
             let is_absent = !self.has_responded.load(Ordering::Relaxed)
                 && cause::<reqwest::Error>(&error).is_some_and(reqwest::Error::is_connect);
             let failure = failure(&error, name);
-            let may_pass = matches!(failure, BucketError::Unreachable(_)) && !is_absent;
-            if !may_pass || Instant::now() + pause > deadline {
+            let is_transient = matches!(failure, BucketError::Unreachable(_)) && !is_absent;
+            if !is_transient || Instant::now() + pause > deadline {
                 return Err(failure);
             }
             sleep(pause.mul_f64(0.5 + fastrand::f64())).await;
@@ -116,10 +117,11 @@ impl<S: ObjectStore + PaginatedListStore> Backend for Cloud<S> {
                 ..PaginatedListOptions::default()
             };
             let list = || self.store.list_paginated(prefix, options.clone());
-            let page = Page::of(self.send(None, list).await?);
+            let page = self.send(None, list).await?.result.extensions.remove();
+            let page: Page = page.expect("the transport reads each listing");
             let listed = page.objects.iter().filter_map(|object| {
                 let name = object.name.strip_prefix(&self.prefix)?;
-                // The offset of Azure is inclusive, and its emulator ignores it. Its marker of the folder itself has lost its slash.
+                // The offset of Azure is inclusive, and its emulator ignores it.
                 (Some(name) > after && name.starts_with(folder)).then(|| Listed {
                     name: name.to_owned(),
                     bytes: object.bytes,
@@ -158,6 +160,13 @@ fn failure(error: &Error, name: Option<&str>) -> BucketError {
     if let Some(own) = cause::<BucketError>(error) {
         return own.clone();
     }
+    match cause::<TransferError>(error) {
+        Some(own @ TransferError::TooLarge { .. }) => {
+            return BucketError::Configuration(format!("cannot use the bucket: {own}"));
+        }
+        Some(own) => return BucketError::Unreachable(own.to_string()),
+        None => {}
+    }
     match cause::<IdentityError>(error) {
         Some(IdentityError::Unavailable(text)) => return BucketError::Unreachable(text.clone()),
         Some(other) => return BucketError::Configuration(other.to_string()),
@@ -176,7 +185,7 @@ fn failure(error: &Error, name: Option<&str>) -> BucketError {
             _ if refusal.is_archived() => BucketError::Configuration(format!(
                 "{own}: restore the archived objects, and remove the lifecycle rule that archives them"
             )),
-            _ if refusal.is_passing() => BucketError::Unreachable(own),
+            _ if refusal.is_transient() => BucketError::Unreachable(own),
             _ if refusal.is_bad_token() => BucketError::Denied(own),
             (401 | 403, _) => BucketError::Denied(own),
             // It says nothing about the object.

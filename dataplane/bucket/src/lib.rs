@@ -15,6 +15,7 @@ mod directory;
 mod error;
 mod memory;
 mod object;
+mod transfer;
 
 #[cfg(test)]
 mod bucket_test;

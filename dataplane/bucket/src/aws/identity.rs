@@ -287,14 +287,14 @@ async fn ask(request: RequestBuilder, timeout: Duration) -> Result<String, Ident
     let summary = || about(&format!("{status}: {}", shorten(&body)));
     match status.as_u16() {
         200 => String::from_utf8(body).map_err(|_| no_keys()),
-        400..=404 if !is_passing(&body) => Err(wrong(summary())),
+        400..=404 if !is_transient(&body) => Err(wrong(summary())),
         _ => Err(IdentityError::Unavailable(summary())),
     }
 }
 
 /// STS gives the status 400 to throttling, and to an identity provider that does not respond.
 /// Source: <https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html>
-fn is_passing(body: &[u8]) -> bool {
+fn is_transient(body: &[u8]) -> bool {
     let text = String::from_utf8_lossy(body);
     let codes = [
         "<Code>IDPCommunicationError",
@@ -336,7 +336,7 @@ mod tests {
             ("InvalidIdentityToken", false),
         ] {
             let body = format!("<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>");
-            assert_eq!(is_passing(body.as_bytes()), passes, "{code}");
+            assert_eq!(is_transient(body.as_bytes()), passes, "{code}");
         }
     }
 

@@ -1,22 +1,16 @@
 //! Typed error responses of object stores, and the HTTP client that pipes give to `object_store`.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
 };
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
-use tokio::time::timeout;
 
 use super::shorten;
+use crate::transfer::{lasting, transfer};
 
-/// How long the response to a request without a body may take.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// An upload may be this slow, in bytes a millisecond: 512 MiB in about nine minutes.
-const UPLOAD_RATE_MIN: usize = 1_000;
 /// The code for a signature whose time is more than 15 minutes off.
 const CLOCK_SKEW: &str = "RequestTimeTooSkewed";
 
@@ -51,7 +45,7 @@ impl Refusal {
     }
 
     /// Whether the request was damaged or delayed on its way.
-    pub(crate) fn is_passing(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         matches!(
             &*self.code,
             "RequestTimeout" | "IncompleteBody" | "BadDigest"
@@ -98,7 +92,7 @@ pub enum Refusals {
     All,
 }
 
-/// An HTTP client whose deadline grows with the body of the request.
+/// An HTTP client whose requests fail when they stall.
 #[derive(Clone, Debug)]
 pub struct Transport {
     client: reqwest::Client,
@@ -120,16 +114,10 @@ impl HttpConnector for Transport {
 #[async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let upload_ms = request.body().content_length() / UPLOAD_RATE_MIN;
-        let limit = RESPONSE_TIMEOUT + Duration::from_millis(upload_ms as u64);
-        let (is_put, takes_all) = (
-            request.method() == Method::PUT,
-            self.refusals == Refusals::All,
-        );
-        let response = timeout(limit, HttpService::call(&self.client, request)).await;
-        let response =
-            response.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))??;
-        let status = response.status();
+        let is_put = request.method() == Method::PUT;
+        let takes_all = self.refusals == Refusals::All;
+        let mut received = transfer(&self.client, request).await?;
+        let status = received.status;
         let is_refusal = match status.as_u16() {
             301 | 400 | 403 | 501 => true,
             404 => is_put || takes_all,
@@ -137,14 +125,14 @@ impl HttpService for Transport {
             _ => false,
         };
         if !is_refusal {
-            return Ok(response);
+            return Ok(received.into());
         }
-        let (head, body) = response.into_parts();
-        let refusal = Refusal::of(status, &body.bytes().await?);
+        let refusal = Refusal::of(status, &received.body);
         if status == StatusCode::FORBIDDEN && !refusal.is_clock_skew() && !takes_all {
             // The library has a variant for it.
-            return Ok(HttpResponse::from_parts(head, refusal.reason.into()));
+            received.body = refusal.reason.into();
+            return Ok(received.into());
         }
-        Err(HttpError::new(HttpErrorKind::Unknown, refusal))
+        Err(lasting(refusal))
     }
 }

@@ -1,18 +1,26 @@
-//! Reads a page of `ListObjectsV2`. The library takes any XML for a complete listing, and fails for a key that is no valid path.
+//! Reads a page of a listing. The library takes any XML for a complete listing, fails for a key that is no valid path, and removes
+//! the slash from the end of a key.
 //!
-//! Source: <https://docs.aws.amazon.com/AmazonS3/latest/API/API_ListObjectsV2.html>
+//! Sources: <https://docs.aws.amazon.com/AmazonS3/latest/API/API_ListObjectsV2.html>,
+//! <https://learn.microsoft.com/rest/api/storageservices/list-blobs>
 
-use object_store::list::PaginatedListResult;
 use object_store::path::Path;
 use quick_xml::Reader;
 use quick_xml::events::Event;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 use crate::{BucketError, Listed};
 
-/// The root element of a listing of S3 and Google Cloud Storage.
-pub(super) const S3_ROOT: &str = "ListBucketResult";
-pub(super) const AZURE_ROOT: &str = "EnumerationResults";
+const S3_ROOT: &str = "ListBucketResult";
+const AZURE_ROOT: &str = "EnumerationResults";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Format {
+    /// Google Cloud Storage has it too.
+    S3,
+    Azure,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Page {
@@ -23,7 +31,7 @@ pub(super) struct Page {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Document {
+struct S3Document {
     #[serde(default)]
     contents: Vec<Object>,
     #[serde(default)]
@@ -38,49 +46,107 @@ struct Object {
     size: u64,
 }
 
-impl Page {
-    /// Leaves out folder markers, and other keys that no request can name.
-    pub(super) fn parse(body: &[u8]) -> Result<Self, BucketError> {
-        check_root(body, S3_ROOT)?;
-        let document: Document = quick_xml::de::from_reader(body).map_err(|error| {
-            BucketError::Unreachable(format!("its listing is not valid: {error}"))
-        })?;
-        let next_token = document.next_continuation_token.filter(|it| !it.is_empty());
-        if document.is_truncated && next_token.is_none() {
-            return Err(BucketError::Configuration(
-                "the bucket cuts its listings without a continuation token: use a store that supports ListObjectsV2".to_owned(),
-            ));
-        }
-        let is_path = |key: &str| Path::parse(key).is_ok_and(|path| path.as_ref() == key);
-        let objects = document.contents.into_iter().filter(|it| is_path(&it.key));
-        let objects = objects.map(|object| Listed {
-            name: object.key,
-            bytes: object.size,
-        });
-        Ok(Self {
-            objects: objects.collect(),
-            next_token,
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct AzureDocument {
+    blobs: Blobs,
+    next_marker: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Blobs {
+    #[serde(default, rename = "Blob")]
+    all: Vec<Blob>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Blob {
+    name: String,
+    properties: BlobProperties,
+}
+
+#[derive(Deserialize)]
+struct BlobProperties {
+    #[serde(rename = "Content-Length")]
+    bytes: u64,
+    /// An account with a hierarchical namespace lists its directories too.
+    #[serde(rename = "ResourceType")]
+    kind: Option<String>,
+}
+
+impl Format {
+    /// `None` if the request is no listing.
+    pub(super) fn of_query(query: &str) -> Option<Self> {
+        query.split('&').find_map(|parameter| match parameter {
+            "list-type=2" => Some(Self::S3),
+            "comp=list" => Some(Self::Azure),
+            _ => None,
         })
     }
 
-    /// The page that the transport has attached, or else the one that the library has read.
-    pub(super) fn of(mut listed: PaginatedListResult) -> Self {
-        if let Some(page) = listed.result.extensions.remove::<Self>() {
-            return page;
+    /// What the library gets in place of the response.
+    pub(super) fn empty_listing(self) -> String {
+        match self {
+            Self::S3 => format!("<{S3_ROOT}/>"),
+            Self::Azure => format!("<{AZURE_ROOT}><Blobs/></{AZURE_ROOT}>"),
         }
-        let objects = listed.result.objects.into_iter().map(|object| Listed {
-            name: object.location.into(),
-            bytes: object.size,
-        });
-        Self {
-            objects: objects.collect(),
-            next_token: listed.page_token,
-        }
+    }
+
+    pub(super) fn parse(self, body: &[u8]) -> Result<Page, BucketError> {
+        let mut page = match self {
+            Self::S3 => s3_page(document(body, S3_ROOT)?)?,
+            Self::Azure => azure_page(document(body, AZURE_ROOT)?),
+        };
+        page.objects.retain(|it| may_be_own(&it.name));
+        Ok(page)
     }
 }
 
+fn s3_page(document: S3Document) -> Result<Page, BucketError> {
+    let next_token = document.next_continuation_token.filter(|it| !it.is_empty());
+    if document.is_truncated && next_token.is_none() {
+        return Err(BucketError::Configuration(
+            "the bucket cuts its listings without a continuation token: use a store that supports ListObjectsV2".to_owned(),
+        ));
+    }
+    let objects = document.contents.into_iter().map(|object| Listed {
+        name: object.key,
+        bytes: object.size,
+    });
+    Ok(Page {
+        objects: objects.collect(),
+        next_token,
+    })
+}
+
+fn azure_page(document: AzureDocument) -> Page {
+    let blobs = document.blobs.all.into_iter();
+    let files = blobs.filter(|it| it.properties.kind.as_deref() != Some("directory"));
+    let objects = files.map(|blob| Listed {
+        name: blob.name,
+        bytes: blob.properties.bytes,
+    });
+    Page {
+        objects: objects.collect(),
+        next_token: document.next_marker.filter(|it| !it.is_empty()),
+    }
+}
+
+/// False for folder markers and other keys that no request can name, and for characters that stores encode or sort in their own ways.
+fn may_be_own(key: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-=/".contains(&byte);
+    key.bytes().all(is_plain) && Path::parse(key).is_ok_and(|path| path.as_ref() == key)
+}
+
+fn document<T: DeserializeOwned>(body: &[u8], root: &str) -> Result<T, BucketError> {
+    check_root(body, root)?;
+    quick_xml::de::from_reader(body)
+        .map_err(|error| BucketError::Unreachable(format!("its listing is not valid: {error}")))
+}
+
 /// Fails for the page of a proxy, and for an error with the status 200.
-pub(super) fn check_root(body: &[u8], root: &str) -> Result<(), BucketError> {
+fn check_root(body: &[u8], root: &str) -> Result<(), BucketError> {
     let mut reader = Reader::from_reader(body);
     loop {
         match reader.read_event() {
@@ -105,7 +171,24 @@ mod tests {
         let objects: Vec<_> = keys.iter().map(object).collect();
         let objects = objects.concat();
         let text = format!("<?xml version=\"1.0\"?>\n<{S3_ROOT}>{objects}{end}</{S3_ROOT}>");
-        Page::parse(text.as_bytes())
+        Format::S3.parse(text.as_bytes())
+    }
+
+    fn blob(name: &str, properties: &str) -> String {
+        let length = "<Content-Length>1</Content-Length>";
+        format!("<Blob>{name}<Properties>{length}{properties}</Properties><OrMetadata/></Blob>")
+    }
+
+    fn blobs(blobs: &[String], end: &str) -> Page {
+        let blobs = blobs.concat();
+        let text = format!(
+            "\u{feff}<?xml version=\"1.0\"?><{AZURE_ROOT} ContainerName=\"c\"><Blobs>{blobs}</Blobs>{end}</{AZURE_ROOT}>"
+        );
+        Format::Azure.parse(text.as_bytes()).expect("valid")
+    }
+
+    fn names(page: Page) -> Vec<String> {
+        page.objects.into_iter().map(|it| it.name).collect()
     }
 
     #[test]
@@ -129,16 +212,45 @@ mod tests {
             "<Error><Code>InternalError</Code></Error>",
             "<ListAllMyBucketsResult></ListAllMyBucketsResult>",
             "<ListBucketResult><Contents><Key>a</Key><Size>1</Size></Contents>",
+            "<EnumerationResults></EnumerationResults>",
+            "<EnumerationResults><Blobs></Blobs>",
         ] {
-            assert!(Page::parse(text.as_bytes()).is_err(), "{text}");
+            for format in [Format::S3, Format::Azure] {
+                assert!(format.parse(text.as_bytes()).is_err(), "{text}");
+            }
         }
     }
 
     #[test]
     fn odd_keys_are_left_out() {
-        let keys = ["p/", "p/../x", "p//x", "p/a", "p/old-2/", "p/old/"];
-        let objects = page(&keys, "").expect("valid").objects;
-        let names: Vec<_> = objects.into_iter().map(|it| it.name).collect();
-        assert_eq!(names, ["p/a"]);
+        let keys = [
+            "p/",
+            "p/../x",
+            "p//x",
+            "p/a",
+            "p/b ",
+            " p/c",
+            "p/d&#x1;",
+            "p/e&amp;",
+            "p/old-2/",
+            "p/old/",
+            "p/\u{1f600}",
+            "p/\u{ff21}",
+        ];
+        assert_eq!(names(page(&keys, "").expect("valid")), ["p/a"]);
+        let mut all = Vec::from(keys.map(|key| blob(&format!("<Name>{key}</Name>"), "")));
+        all.push(blob("<Name Encoded=\"true\">p/%EF%BF%BF</Name>", ""));
+        all.push(blob(
+            "<Name>p/z</Name>",
+            "<ResourceType>directory</ResourceType>",
+        ));
+        assert_eq!(names(blobs(&all, "<NextMarker/>")), ["p/a"]);
+    }
+
+    #[test]
+    fn a_page_of_azure_continues_at_its_marker() {
+        assert_eq!(blobs(&[], "<NextMarker/>").next_token, None);
+        let token = blobs(&[], "<NextMarker>t</NextMarker>").next_token;
+        assert_eq!(token.as_deref(), Some("t"));
     }
 }

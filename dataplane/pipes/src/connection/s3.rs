@@ -26,8 +26,6 @@ use crate::targets::DeliveryError;
 
 /// No retry starts later.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// For a whole exchange, with the body of the response.
-const TIMEOUT: Duration = Duration::from_mins(10);
 /// The engine retries as well, and reports the error meanwhile.
 const RETRIES_MAX: usize = 2;
 
@@ -236,6 +234,6 @@ impl CredentialProvider for AwsCredentials {
 }
 
 fn transport(tls: ClientConfig, refusals: Refusals) -> Result<Transport, DeliveryError> {
-    let client = build(client_builder(tls).timeout(TIMEOUT))?;
+    let client = build(client_builder(tls))?;
     Ok(Transport::new(client, refusals))
 }

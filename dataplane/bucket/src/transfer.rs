@@ -1,0 +1,284 @@
+//! One request to an object store. It fails when it stalls, however long a slow or shared link takes for all of it.
+//!
+//! **Invariant:** a response has a bounded size and a least rate, so each request ends.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse};
+use reqwest::header::HeaderMap;
+use reqwest::{Client, StatusCode};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// How long a request may make no progress.
+const STALL_MAX: Duration = Duration::from_secs(20);
+/// A download shows progress each time so much has arrived. That lets 150 downloads share 1 Mbit/s.
+const PROGRESS_BYTES: usize = 16 << 10;
+/// An upload shows progress each time the connection takes so much.
+const PIECE_BYTES: usize = 64 << 10;
+/// Linux buffers up to so much of an upload, whose progress is then invisible.
+const BUFFERED_BYTES_MAX: u64 = 4 << 20;
+/// That buffer may drain this slowly, in bytes a millisecond.
+const DRAIN_RATE_MIN: u64 = 100;
+/// For a response that announces its length, as each object does. It has room for the largest batch of a pipe, in base64.
+const OBJECT_BYTES_MAX: usize = 1 << 30;
+/// For errors, and for responses without a length. A listing of 1,000 keys of the greatest length has half of it.
+const DOCUMENT_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum TransferError {
+    #[error("no response in {} s", .0.as_secs())]
+    Stalled(Duration),
+    #[error("the response is too slow: {bytes} bytes have arrived in {} s", STALL_MAX.as_secs())]
+    TooSlow { bytes: usize },
+    #[error("the response is larger than {} MiB: check the endpoint, and any proxy", .bytes_max >> 20)]
+    TooLarge { bytes_max: usize },
+}
+
+impl From<TransferError> for HttpError {
+    fn from(error: TransferError) -> Self {
+        match error {
+            TransferError::TooLarge { .. } => lasting(error),
+            _ => Self::new(HttpErrorKind::Timeout, error),
+        }
+    }
+}
+
+/// A whole response.
+pub(crate) struct Received {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: Bytes,
+}
+
+impl From<Received> for HttpResponse {
+    fn from(received: Received) -> Self {
+        let mut response = Self::new(received.body.into());
+        *response.status_mut() = received.status;
+        *response.headers_mut() = received.headers;
+        response
+    }
+}
+
+pub(crate) async fn transfer(client: &Client, request: HttpRequest) -> Result<Received, HttpError> {
+    let (head, body) = request.into_parts();
+    let buffered = BUFFERED_BYTES_MAX.min(body.content_length() as u64);
+    let limit = STALL_MAX + Duration::from_millis(buffered / DRAIN_RATE_MIN);
+    let progress = Arc::new(Notify::new());
+    let upload = Upload {
+        body,
+        rest: Bytes::new(),
+        progress: Arc::clone(&progress),
+    };
+    let request = client.request(head.method, head.uri.to_string());
+    let request = request.headers(head.headers);
+    let sending = request.body(reqwest::Body::wrap(upload)).send();
+    let response = while_progressing(sending, &progress, limit).await?;
+    let mut response = response.map_err(broken)?;
+    let status = response.status();
+    let headers = std::mem::take(response.headers_mut());
+    let length = response.content_length().filter(|_| status.is_success());
+    let body = read_body(reqwest::Body::from(response), length).await?;
+    Ok(Received {
+        status,
+        headers,
+        body,
+    })
+}
+
+/// Fails if `limit` passes without a notification.
+async fn while_progressing<T>(
+    work: impl Future<Output = T>,
+    progress: &Notify,
+    limit: Duration,
+) -> Result<T, TransferError> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tokio::select! {
+            biased;
+            done = &mut work => return Ok(done),
+            () = progress.notified() => {}
+            () = sleep(limit) => return Err(TransferError::Stalled(limit)),
+        }
+    }
+}
+
+/// `length` is the one that a successful response has announced.
+async fn read_body(
+    mut body: impl Body<Data = Bytes, Error = reqwest::Error> + Unpin,
+    length: Option<u64>,
+) -> Result<Bytes, HttpError> {
+    let bytes_max = length.map_or(DOCUMENT_BYTES_MAX, |_| OBJECT_BYTES_MAX);
+    let too_large = TransferError::TooLarge { bytes_max };
+    let capacity = usize::try_from(length.unwrap_or(0)).ok();
+    let mut bytes = Vec::with_capacity(capacity.filter(|it| *it <= bytes_max).ok_or(too_large)?);
+    let mut deadline = Instant::now() + STALL_MAX;
+    let mut since_progress = 0;
+    loop {
+        let next = std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context));
+        let piece = match timeout_at(deadline, next).await {
+            Ok(Some(frame)) => frame.map_err(broken)?.into_data().unwrap_or_default(),
+            Ok(None) => return Ok(bytes.into()),
+            Err(_) => {
+                let bytes = since_progress;
+                return Err(TransferError::TooSlow { bytes }.into());
+            }
+        };
+        if bytes.len() + piece.len() > bytes_max {
+            return Err(too_large.into());
+        }
+        bytes.extend_from_slice(&piece);
+        since_progress += piece.len();
+        if since_progress >= PROGRESS_BYTES {
+            since_progress = 0;
+            deadline = Instant::now() + STALL_MAX;
+        }
+    }
+}
+
+/// The library repeats the request, as it does after a server error, which may have taken effect too.
+fn broken(error: reqwest::Error) -> HttpError {
+    HttpError::new(HttpErrorKind::Request, error.without_url())
+}
+
+/// The library does not repeat the request.
+pub(crate) fn lasting(error: impl std::error::Error + Send + Sync + 'static) -> HttpError {
+    HttpError::new(HttpErrorKind::Unknown, error)
+}
+
+/// Hands a body to the connection in pieces, and notifies for each.
+struct Upload {
+    body: HttpRequestBody,
+    /// Of the last frame of `body`.
+    rest: Bytes,
+    progress: Arc<Notify>,
+}
+
+impl Body for Upload {
+    type Data = Bytes;
+    type Error = HttpError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
+        while self.rest.is_empty() {
+            match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+                Some(Ok(frame)) => self.rest = frame.into_data().unwrap_or_default(),
+                end => return Poll::Ready(end),
+            }
+        }
+        self.progress.notify_one();
+        let len = self.rest.len().min(PIECE_BYTES);
+        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(len)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.body.size_hint().lower() + self.rest.len() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, poll_fn};
+
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::cause;
+
+    struct Link(mpsc::Receiver<Bytes>);
+
+    impl Link {
+        /// Delivers `count` pieces, each after `pause`.
+        fn new(piece_bytes: usize, pause: Duration, count: usize) -> Self {
+            let (sender, pieces) = mpsc::channel(1);
+            tokio::spawn(async move {
+                for piece in std::iter::repeat_n(Bytes::from(vec![7; piece_bytes]), count) {
+                    sleep(pause).await;
+                    if sender.send(piece).await.is_err() {
+                        return;
+                    }
+                }
+            });
+            Self(pieces)
+        }
+    }
+
+    impl Body for Link {
+        type Data = Bytes;
+        type Error = reqwest::Error;
+
+        fn poll_frame(
+            mut self: Pin<&mut Self>,
+            context: &mut Context<'_>,
+        ) -> Poll<Option<Result<Frame<Bytes>, reqwest::Error>>> {
+            let piece = ready!(self.0.poll_recv(context));
+            Poll::Ready(piece.map(|it| Ok(Frame::data(it))))
+        }
+    }
+
+    async fn failure(link: Link, length: Option<u64>) -> TransferError {
+        let error = read_body(link, length).await.expect_err("it fails");
+        *cause(&error).expect("a typed cause")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_without_an_end_is_too_large() {
+        let endless = || Link::new(1 << 20, Duration::ZERO, usize::MAX);
+        let bytes_max = DOCUMENT_BYTES_MAX;
+        let error = failure(endless(), None).await;
+        assert_eq!(error, TransferError::TooLarge { bytes_max });
+        let bytes_max = OBJECT_BYTES_MAX;
+        let error = failure(endless(), Some(u64::MAX)).await;
+        assert_eq!(error, TransferError::TooLarge { bytes_max });
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_that_trickles_is_too_slow() {
+        let began = Instant::now();
+        let error = failure(Link::new(1, Duration::from_secs(19), 100), Some(100)).await;
+        assert_eq!(error, TransferError::TooSlow { bytes: 1 });
+        assert_eq!(began.elapsed(), STALL_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_object_arrives_with_a_hundredth_of_one_megabit_a_second() {
+        const LENGTH: usize = 15_000 * 1_250;
+        let link = Link::new(1_250, Duration::from_secs(1), 15_000);
+        let body = read_body(link, Some(LENGTH as u64)).await;
+        assert_eq!(body.expect("it arrives").len(), LENGTH);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_upload_fails_only_when_it_stalls() {
+        const PIECES: u32 = 100;
+        let progress = Arc::new(Notify::new());
+        let mut upload = Upload {
+            body: vec![0_u8; PIECES as usize * PIECE_BYTES].into(),
+            rest: Bytes::new(),
+            progress: Arc::clone(&progress),
+        };
+        let pause = STALL_MAX / 2;
+        let slow_link = async {
+            while !upload.is_end_stream() {
+                sleep(pause).await;
+                poll_fn(|context| Pin::new(&mut upload).poll_frame(context)).await;
+            }
+            pending::<()>().await;
+        };
+        let began = Instant::now();
+        let result = while_progressing(slow_link, &progress, STALL_MAX).await;
+        assert_eq!(result, Err(TransferError::Stalled(STALL_MAX)));
+        assert_eq!(began.elapsed(), pause * PIECES + STALL_MAX);
+    }
+}

@@ -3,6 +3,8 @@
 //! A task is not restarted by itself, because it may have left shared state half changed. Its owner waits for
 //! [`Tasks::failure`], and stops all tasks that share this state.
 
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -117,9 +119,26 @@ impl Tasks {
     }
 }
 
+/// For a task that belongs to no group, and without which callers would wait forever. The process would still look alive, so no
+/// other one would take over.
+pub fn abort_on_panic<T>(
+    name: &'static str,
+    task: impl Future<Output = T>,
+) -> impl Future<Output = T> {
+    let mut task = Box::pin(task);
+    poll_fn(move |context| {
+        catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(context))).unwrap_or_else(|_| {
+            error!(failure = %TaskFailure::Panicked(name), "ending the process");
+            std::process::abort()
+        })
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use std::future::pending;
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::process::Command;
     use std::time::Duration;
 
     use tokio::sync::oneshot;
@@ -184,5 +203,24 @@ mod tests {
         assert_eq!(has_finished.try_recv(), Ok(()));
         assert!(!sibling.stop_token().is_cancelled());
         assert_eq!(failure(&tasks).await, None);
+    }
+
+    /// Runs itself in a second process.
+    #[tokio::test]
+    async fn a_panic_outside_of_a_group_aborts_the_process() {
+        const IS_CHILD: &str = "ANABRANCH_TEST_PANICS";
+        const SIGABRT: i32 = 6;
+        assert_eq!(abort_on_panic("task", async { 7 }).await, 7);
+        if std::env::var_os(IS_CHILD).is_some() {
+            drop(tokio::spawn(abort_on_panic("task", panics())).await);
+            return;
+        }
+        let for_core_dump = tempfile::tempdir().unwrap();
+        let child = Command::new(std::env::current_exe().unwrap())
+            .arg("a_panic_outside_of_a_group_aborts_the_process")
+            .env(IS_CHILD, "1")
+            .current_dir(&for_core_dump)
+            .output();
+        assert_eq!(child.unwrap().status.signal(), Some(SIGABRT));
     }
 }

@@ -7,7 +7,7 @@ use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{
     Bootstrap, HighWatermark, InitialState, ReplicaId, ShardPhase, ShardUid, Timestamp,
 };
-use anabranch_process::Clock;
+use anabranch_process::{Clock, abort_on_panic};
 use anabranch_raft::{
     Damage, Directory, FollowerThrottle, Group, GroupSettings, Journal, Peers, RepairOutcome,
     TailCache,
@@ -101,7 +101,7 @@ impl Shared {
 /// Spawns `work`. Does nothing after the runtime has shut down, which ends all groups anyway.
 pub(crate) fn in_background(work: impl Future<Output = ()> + Send + 'static) {
     if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-        runtime.spawn(work);
+        runtime.spawn(abort_on_panic("work of a shard", work));
     }
 }
 

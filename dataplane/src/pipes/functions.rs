@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_crds::DesiredPipe;
 use anabranch_pipes::{FunctionHost, FunctionSettings, Runtimes};
+use anabranch_process::abort_on_panic;
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -106,7 +107,7 @@ impl LocalFunctions {
         let listener =
             listener.with_context(|| format!("listen on {wanted} for the function of {pipe}"))?;
         let address = listener.local_addr()?;
-        let serving = Arc::clone(&host).serve(listener, None);
+        let serving = abort_on_panic("Runtime API", Arc::clone(&host).serve(listener, None));
         let serving = self.closed.clone().run_until_cancelled_owned(serving);
         let task = tokio::spawn(async move {
             if let Some(Err(error)) = serving.await {

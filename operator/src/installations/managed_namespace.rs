@@ -8,7 +8,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_process::{TaskFailure, Tasks};
+use anabranch_process::{TaskFailure, Tasks, abort_on_panic};
 use futures_util::FutureExt as _;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -42,12 +42,13 @@ impl ManagedNamespace {
         let (task_settings, task_shutdown) = (settings.clone(), shutdown.clone());
         let failures = Arc::<Failures>::default();
         let task_failures = Arc::clone(&failures);
-        let task = tokio::spawn(async move {
+        let managing = async move {
             if let Some(previous) = previous {
                 let _ = previous.await;
             }
             manage(process, name, task_settings, task_failures, task_shutdown).await;
-        });
+        };
+        let task = tokio::spawn(abort_on_panic("lease of a namespace", managing));
         Self {
             settings,
             failures,

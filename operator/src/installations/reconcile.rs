@@ -8,7 +8,6 @@ use anyhow::Context as _;
 use prometheus::{IntGaugeVec, Opts, Registry};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::managed_namespace::ManagedNamespace;
@@ -49,7 +48,7 @@ struct ManagedNamespaces {
     stopping: BTreeMap<String, JoinHandle<()>>,
     refused: BTreeMap<String, Refusal>,
     events: EventRecorder,
-    shutdown: CancellationToken,
+    tasks: Tasks,
 }
 
 /// Manages every other namespace whose installation names this operator, until `tasks` stop. Then it stops their
@@ -72,7 +71,7 @@ pub async fn run(
         stopping: BTreeMap::new(),
         refused: BTreeMap::new(),
         events,
-        shutdown: shutdown.clone(),
+        tasks: tasks.clone(),
     };
     while let Some(changed) = shutdown.run_until_cancelled(installations.changed()).await {
         changed.context("watch installations")?;
@@ -106,7 +105,8 @@ impl ManagedNamespaces {
         }
         for (name, settings) in start {
             let previous = self.stopping.remove(&name);
-            let (process, shutdown) = (Arc::clone(&self.process), self.shutdown.child_token());
+            let process = Arc::clone(&self.process);
+            let shutdown = self.tasks.stop_token().child_token();
             let namespace =
                 ManagedNamespace::start(process, name.clone(), settings, previous, shutdown);
             self.managed.insert(name, namespace);
@@ -116,7 +116,7 @@ impl ManagedNamespaces {
                 self.emit(&name, &reason, &installations[&name]);
                 let place = (self.process.client.clone(), name.clone());
                 let running = self.managed.get(&name).map(|it| Arc::clone(&it.failures));
-                let refusal = Refusal::report(place, reason, running, &self.shutdown);
+                let refusal = Refusal::report(place, reason, running, &self.tasks);
                 self.refused.insert(name, refusal);
             }
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anabranch_process::Tasks;
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -25,12 +26,12 @@ impl Refusal {
         (client, namespace): (kube::Client, String),
         reason: String,
         running: Option<Arc<Failures>>,
-        shutdown: &CancellationToken,
+        tasks: &Tasks,
     ) -> Self {
         let text = format!("ConfigMap {CONFIG_MAP_NAME} is rejected: {reason}");
-        let ended = shutdown.child_token();
+        let ended = CancellationToken::new();
         let reporting = ended.clone().drop_guard();
-        tokio::spawn(async move {
+        tasks.spawn_finite("report of a refusal", async move {
             let repeating = async {
                 loop {
                     match &running {

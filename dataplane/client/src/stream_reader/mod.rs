@@ -132,7 +132,12 @@ impl StreamReader {
     /// the newest record of a reader that does not follow. After an error, the reader has stopped.
     pub async fn next(&mut self) -> Result<Option<StreamEvent>, CallError> {
         while self.active > 0 {
-            match self.events.recv().await.expect("the context has a sender") {
+            let event = tokio::select! {
+                biased;
+                () = pass_on_panic(&mut self.tasks), if !self.tasks.is_empty() => continue,
+                event = self.events.recv() => event.expect("the context has a sender"),
+            };
+            match event {
                 Event::Records { shard, records } => {
                     return Ok(Some(StreamEvent::Records { shard, records }));
                 }
@@ -177,6 +182,15 @@ impl StreamReader {
                 }
             }
         });
+    }
+}
+
+/// Waits until a task ends. One that panics sends no last event, so its panic continues in the caller.
+async fn pass_on_panic(tasks: &mut JoinSet<()>) {
+    if let Some(Err(ended)) = tasks.join_next().await
+        && ended.is_panic()
+    {
+        std::panic::resume_unwind(ended.into_panic());
     }
 }
 

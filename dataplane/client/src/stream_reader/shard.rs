@@ -8,7 +8,7 @@ use anabranch_wire::shapes::{ChildShard, GetRecordsInput, GetRecordsOutput, Reco
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::{Event, ReadOptions, ReaderContext, polling};
+use super::{Event, ReadOptions, ReaderContext, pass_on_panic, polling};
 use crate::{CallError, Kinesis, Position};
 
 /// Responses that are read ahead. Each has at most 10 MiB of records, and usually far fewer.
@@ -19,7 +19,7 @@ const READ_AHEAD: usize = 1;
 #[derive(Debug)]
 pub struct ShardReader {
     events: mpsc::Receiver<Event>,
-    _task: JoinSet<()>,
+    task: JoinSet<()>,
 }
 
 /// What a [`ShardReader`] or a [`ShardSubscriber`](super::ShardSubscriber) returns.
@@ -50,10 +50,7 @@ impl ShardReader {
         let shard = shard.to_owned();
         let mut task = JoinSet::new();
         task.spawn(async move { context.read(&shard, position).await });
-        Self {
-            events,
-            _task: task,
-        }
+        Self { events, task }
     }
 
     /// Whether the server confirms now that `shard` has no record from `position` on.
@@ -78,7 +75,11 @@ impl ShardReader {
             Some(Event::Records { records, .. }) => Ok(ShardEvent::Records(records)),
             Some(Event::Ended { children, .. }) => Ok(ShardEvent::Ended { children }),
             Some(Event::Failed(error)) => Err(error),
-            Some(Event::CaughtUp) | None => Ok(ShardEvent::CaughtUp),
+            Some(Event::CaughtUp) => Ok(ShardEvent::CaughtUp),
+            None => {
+                pass_on_panic(&mut self.task).await;
+                Ok(ShardEvent::CaughtUp)
+            }
         }
     }
 }

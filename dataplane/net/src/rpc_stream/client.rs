@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
@@ -103,14 +104,16 @@ async fn run<L: Transport>(transport: L, queued_calls: CallQueue<L::Request, L::
             queued_calls: Arc::clone(&queued_calls),
             next: lock(&in_flight).register(first),
         };
-        let opened = timeout(OPEN_TIMEOUT, transport.open(batches)).await;
-        let opened =
-            opened.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out connecting")));
-        match opened {
-            Ok(responses) => {
-                let error = receive_responses(responses, &in_flight).await;
-                lock(&in_flight).fail_all(&error);
-            }
+        let streaming = async {
+            let opened = timeout(OPEN_TIMEOUT, transport.open(batches)).await;
+            let responses =
+                opened.map_err(|_| Status::deadline_exceeded("timed out connecting"))??;
+            Ok(receive_responses(responses, &in_flight).await)
+        };
+        // The next stream shares only the queue with this one, so a panic costs only the calls that wait now.
+        let ended = AssertUnwindSafe(streaming).catch_unwind().await;
+        match ended.unwrap_or_else(|_| Err(Status::unavailable("the stream has panicked"))) {
+            Ok(error) => lock(&in_flight).fail_all(&error),
             Err(error) => {
                 lock(&in_flight).fail_all(&error);
                 while let Ok(call) = lock(&queued_calls).try_recv() {

@@ -44,7 +44,7 @@ fn message(text: &str) -> Message {
 /// The texts of each batch sent.
 type Sent = Arc<Mutex<Vec<Vec<String>>>>;
 
-/// Echoes requests. Responds to "slow" after a second, and breaks the stream at "break".
+/// Echoes requests. Responds to "slow" after a second, breaks the stream at "break", and panics at "panic".
 #[derive(Clone)]
 struct Echo {
     sent: Sent,
@@ -104,6 +104,7 @@ impl Transport for Echo {
 }
 
 async fn echo(message: Message) -> Message {
+    assert_ne!(message.text, "panic");
     if message.text == "slow" {
         sleep(Duration::from_secs(1)).await;
     }
@@ -212,4 +213,12 @@ async fn pending_requests_are_answered_after_the_last_request() {
     // The client has gone.
     let requests = stream::iter([Ok(vec![message("slow")]), Err(Status::cancelled("gone"))]);
     assert_eq!(respond_to(requests, echo).count().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_fails_its_calls_and_the_next_call_gets_a_new_stream() {
+    let client = RpcClient::new(Echo::default());
+    let failed = client.call(message("panic")).await;
+    assert_eq!(failed.expect_err("no response").code(), Code::Unavailable);
+    assert_eq!(client.call(message("a")).await.expect("answered").text, "a");
 }

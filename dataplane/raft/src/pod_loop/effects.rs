@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use anabranch_process::abort_on_panic;
 use anabranch_store::LogError;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -95,7 +96,7 @@ impl Effects {
 }
 
 fn spawn(replica: Weak<ReplicaHandle>, effect: Effect) {
-    tokio::spawn(async move {
+    let work = async move {
         match effect {
             Effect::Append(link, request, sent) => append(replica, link, request, sent).await,
             Effect::Vote(link, request, vote) => ask_for_vote(replica, &link, request, vote).await,
@@ -108,7 +109,8 @@ fn spawn(replica: Weak<ReplicaHandle>, effect: Effect) {
             // Only the loop has the timer.
             Effect::CommitIndexLater => {}
         }
-    });
+    };
+    tokio::spawn(abort_on_panic("request of a replica", work));
 }
 
 /// Changes the replica, if it still runs. A failure shows in its status.

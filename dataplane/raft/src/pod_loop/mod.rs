@@ -15,13 +15,12 @@ mod effects;
 mod handle;
 
 use std::future::poll_fn;
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
+use anabranch_process::abort_on_panic;
 use anabranch_store::{Store, StoreError, WriteSet};
-use futures_util::FutureExt as _;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use self::effects::Effects;
@@ -57,7 +56,7 @@ impl Loops {
             let workers = tokio::runtime::Handle::current().metrics().num_workers();
             let start = |_| {
                 let (inbox, events) = unbounded_channel();
-                tokio::spawn(run(events));
+                tokio::spawn(abort_on_panic("loop of the replicas", run(events)));
                 inbox
             };
             (0..workers.div_ceil(2)).map(start).collect()
@@ -146,15 +145,8 @@ async fn run(events: UnboundedReceiver<Event>) {
         waiting: Vec::new(),
         round: Round::default(),
     };
-    let rounds = async {
-        while poll_fn(|context| pod_loop.poll_work(context)).await {
-            pod_loop.run_round();
-        }
-    };
-    if AssertUnwindSafe(rounds).catch_unwind().await.is_err() {
-        // The process would still answer pings, so no other replica would take over.
-        tracing::error!("the loop of the replicas panicked, ending the process");
-        std::process::abort();
+    while poll_fn(|context| pod_loop.poll_work(context)).await {
+        pod_loop.run_round();
     }
 }
 

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use anabranch_net::{Connector, Tcp};
+use anabranch_process::abort_on_panic;
 pub(crate) use link::{Link, PeerError};
 pub(crate) use messages::request;
 pub use service::{Directory, RaftServer};
@@ -124,11 +125,8 @@ impl Peers {
         });
         peers.insert(pod.clone(), peer.clone());
         if pod != &self.pod {
-            tokio::spawn(ping_loop(
-                self.this.clone(),
-                pod.clone(),
-                Arc::downgrade(&peer),
-            ));
+            let pinging = ping_loop(self.this.clone(), pod.clone(), Arc::downgrade(&peer));
+            tokio::spawn(abort_on_panic("ping of a pod", pinging));
         }
         peer
     }

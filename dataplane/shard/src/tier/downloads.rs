@@ -3,6 +3,7 @@
 //! A download is a task of its own. Readers share it, and it goes on when they give up, so that their next call finds it.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use anabranch_bucket::{Block, BlockEntries, Bucket, BucketError, Footer};
 use anabranch_domain::ShardUid;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_store::{Store, run_blocking};
+use futures_util::FutureExt as _;
 use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -351,7 +353,14 @@ impl Downloads {
         slots.insert(key, slot);
         let this = Arc::clone(self);
         in_background(async move {
-            let result = this.fetch(wanted).await;
+            // A download changes nothing, and the object that has caused its panic must not end each pod that reads it.
+            let panicked = |_| {
+                Err(BucketError::Unreachable(
+                    "the download has panicked".to_owned(),
+                ))
+            };
+            let fetching = AssertUnwindSafe(this.fetch(wanted)).catch_unwind();
+            let result = fetching.await.unwrap_or_else(panicked);
             this.note_result(wanted, result.as_ref().err());
             if let Some(slot) = this.lock().get_mut(&key) {
                 slot.touched = Instant::now();

@@ -14,6 +14,7 @@
 //! **Invariants:** a point is written after everything that it names. An error never deletes anything, and neither does the absence
 //! of a shard from the catalog.
 
+mod activity;
 mod checker;
 mod chunk_listing;
 mod collector;
@@ -42,6 +43,7 @@ mod tail_watch;
 mod tails;
 mod verify;
 
+pub use activity::Activity;
 pub use anabranch_domain::backup::Claim;
 pub use error::BackupError;
 pub use installation::{Installation, Resources};

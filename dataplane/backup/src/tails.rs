@@ -7,6 +7,7 @@ use anabranch_domain::backup::TailRequest;
 use anabranch_domain::{ShardUid, with_causes};
 use anabranch_store::entry::Entry;
 
+use crate::Activity;
 use crate::objects::{TAILS, round_name};
 
 /// A tail takes no more entries at this size. With the largest entry, it stays below the limit of an object.
@@ -17,6 +18,7 @@ pub struct TailWriter<'a> {
     bucket: &'a Bucket,
     request: &'a TailRequest,
     pod: &'a str,
+    activity: Option<&'a Activity>,
     /// Each with the checksum of the entry before it.
     entries: Vec<(Entry, Option<u32>)>,
     bytes: usize,
@@ -29,9 +31,18 @@ impl<'a> TailWriter<'a> {
             bucket,
             request,
             pod,
+            activity: None,
             entries: Vec::new(),
             bytes: 0,
             failed: BTreeMap::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn reporting_to(self, activity: &'a Activity) -> Self {
+        Self {
+            activity: Some(activity),
+            ..self
         }
     }
 
@@ -69,7 +80,11 @@ impl<'a> TailWriter<'a> {
             let bytes = building.await;
             let (generation, round) = (self.request.generation, self.request.round);
             let name = round_name(TAILS, generation, round, self.pod);
-            let put = self.bucket.put(&name, bytes).await;
+            let putting = self.bucket.put(&name, bytes);
+            let put = match self.activity {
+                Some(activity) => activity.during(putting).await,
+                None => putting.await,
+            };
             failure = put.err().map(|error| with_causes(&error));
         }
         if let Some(failure) = failure {

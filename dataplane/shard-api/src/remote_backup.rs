@@ -6,8 +6,9 @@ use anabranch_domain::backup::{StateReplay, TailReport, TailRequest};
 use anabranch_domain::tiering::ShardEnd;
 use anabranch_domain::{KeyId, PodName, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
+use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
 use crate::backup_messages::{end_to, report_from, request_to};
 use crate::proto::backup_service_client::BackupServiceClient;
@@ -16,8 +17,10 @@ use crate::responses::{describe, within};
 use crate::{ShardTarget, messages, proto as pb};
 
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// For calls that wait for the bucket or the disk.
-const TRANSFER_TIMEOUT: Duration = Duration::from_mins(2);
+/// How long a call that waits for the bucket or the disk may make no progress.
+const STALL_MAX: Duration = Duration::from_mins(2);
+/// Between two questions for the progress of such a call.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The bucket of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,6 +63,13 @@ impl RemoteShards {
         }
     }
 
+    async fn is_progressing(&self, pod: &PodName) -> bool {
+        let request = pb::DescribeBucketRequest {};
+        let call = async { self.backup_client(pod)?.describe_bucket(request).await };
+        let response = within(DESCRIBE_TIMEOUT, call).await;
+        response.is_ok_and(|it| it.is_progressing)
+    }
+
     pub async fn upload_tail(
         &self,
         pod: &PodName,
@@ -67,7 +77,7 @@ impl RemoteShards {
     ) -> Result<TailReport, String> {
         let request = request_to(request);
         let call = async { self.backup_client(pod)?.upload_tail(request).await };
-        let response = within(TRANSFER_TIMEOUT, call).await;
+        let response = until_stalled(call, || self.is_progressing(pod)).await;
         let response = response.map_err(|status| describe(&status))?;
         report_from(response).map_err(|malformed| malformed.to_string())
     }
@@ -85,7 +95,7 @@ impl RemoteShards {
             end: Some(end_to(end)),
         };
         let call = async { self.backup_client(pod)?.adopt_archived(request).await };
-        outcome(within(TRANSFER_TIMEOUT, call).await)
+        outcome(within(STALL_MAX, call).await)
     }
 
     /// Succeeds when the shard has all records of `replay`. Only its leader can append them.
@@ -104,7 +114,7 @@ impl RemoteShards {
         let mut errors = Vec::new();
         for pod in &target.shard.replicas {
             let call = async { self.backup_client(pod)?.replay_state(request.clone()).await };
-            match outcome(within(TRANSFER_TIMEOUT, call).await) {
+            match outcome(until_stalled(call, || self.is_progressing(pod)).await) {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(format!("{pod}: {error}")),
             }
@@ -113,7 +123,56 @@ impl RemoteShards {
     }
 }
 
+/// Waits for `call` as long as its pod reports progress, however slow its link to the bucket is.
+async fn until_stalled<T, F: Future<Output = bool>>(
+    call: impl Future<Output = Result<Response<T>, Status>>,
+    is_progressing: impl Fn() -> F,
+) -> Result<T, Status> {
+    let stalled = async {
+        let mut last_progress = Instant::now();
+        while last_progress.elapsed() < STALL_MAX {
+            sleep(PROGRESS_INTERVAL).await;
+            if is_progressing().await {
+                last_progress = Instant::now();
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        response = call => response.map(Response::into_inner),
+        () = stalled => Err(Status::deadline_exceeded(format!("no progress within {STALL_MAX:?}"))),
+    }
+}
+
 fn outcome(response: Result<pb::ControlResponse, Status>) -> Result<(), String> {
     let refused = response.map_err(|status| describe(&status))?.refused;
     refused.map_or(Ok(()), |refused| Err(refused.text))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    /// The result and the duration of a call that takes an hour, and whose pod reports progress for `progressing`.
+    async fn slow_call(progressing: Duration) -> (Result<(), Code>, Duration) {
+        let began = Instant::now();
+        let call = async {
+            sleep(Duration::from_hours(1)).await;
+            Ok(Response::new(()))
+        };
+        let result = until_stalled(call, || ready(began.elapsed() <= progressing)).await;
+        (result.map_err(|status| status.code()), began.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_fails_only_when_its_pod_reports_no_progress() {
+        let hour = Duration::from_hours(1);
+        assert_eq!(slow_call(hour).await, (Ok(()), hour));
+        for progressing in [Duration::ZERO, hour / 2] {
+            let stalled = (Err(Code::DeadlineExceeded), progressing + STALL_MAX);
+            assert_eq!(slow_call(progressing).await, stalled);
+        }
+    }
 }

@@ -45,7 +45,8 @@ pub(crate) async fn upload_tail_within(
         let next_ordinal = confirmed.as_ref().map_or(0, |(.., end)| end.next_ordinal);
         next_ordinal.saturating_sub(known.span.next_ordinal)
     });
-    let mut writer = TailWriter::new(tier.bucket(), request, pod);
+    let mut writer =
+        TailWriter::new(tier.bucket(), request, pod).reporting_to(tier.backup_activity());
     let mut report = TailReport::new();
     for (known, confirmed) in confirmed {
         let end = match confirmed {

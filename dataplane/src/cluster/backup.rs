@@ -199,7 +199,7 @@ impl BackupServer {
         let (_one_at_a_time, ring) = (self.replaying.lock().await, self.keys.ring());
         let mut replay = Replay::begin(&log, &ring, anabranch_tables::pipe_identities()).await?;
         let mut chunks = pin!(chunk_entries(tier.bucket(), source, &end));
-        while let Some(entries) = chunks.try_next().await? {
+        while let Some(entries) = tier.backup_activity().during(chunks.try_next()).await? {
             for entry in &entries {
                 replay.add(entry).await?;
             }
@@ -224,7 +224,9 @@ impl BackupService for BackupServer {
         // A log that cannot be loaded may have such records.
         let has_sole_copies = !self.url.is_empty()
             && (self.served.registry.has_records_only_in_bucket().await).unwrap_or(true);
+        let tier = self.served.registry.tier();
         Ok(Response::new(pb::DescribeBucketResponse {
+            is_progressing: tier.is_some_and(|it| it.backup_activity().is_progressing()),
             url: self.url.clone(),
             has_sole_copies,
             key_fingerprints: self.keys.fingerprints(),

@@ -40,6 +40,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use anabranch_backup::Activity;
 use anabranch_bucket::{Bucket, BucketError};
 use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_shard_api::{ReadError, ServerProblem};
@@ -80,6 +81,7 @@ pub struct Tier {
     /// Until a shard has lost entries, puts need no lock.
     had_loss: AtomicBool,
     findings_changed: Notify,
+    backup_activity: Activity,
 }
 
 #[derive(Default)]
@@ -135,6 +137,7 @@ impl ShardRegistry {
                 state: Mutex::new(State::recalled(&**self.store())),
                 findings_changed: Notify::new(),
                 had_loss: AtomicBool::new(false),
+                backup_activity: Activity::default(),
             });
             let archive = Arc::clone(&tier);
             self.damage().set_archive(Box::new(move |journal, index| {
@@ -160,6 +163,11 @@ impl ShardRegistry {
 impl Tier {
     pub fn bucket(&self) -> &Bucket {
         &self.bucket
+    }
+
+    /// Of the uploads for restore points, and of the downloads for a restore.
+    pub fn backup_activity(&self) -> &Activity {
+        &self.backup_activity
     }
 
     /// With a reason, nothing is uploaded and nothing leaves the volume for the bucket. Reads continue.

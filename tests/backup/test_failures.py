@@ -29,7 +29,7 @@ def close_first_shard(site, kinesis):
     """Returns the folder of its chunks."""
     kinesis.split_shard(StreamName=STREAM, ShardToSplit=FIRST, NewStartingHashKey="9")
     k.wait_active(kinesis, STREAM)
-    return k.eventually(lambda: site.objects("shards"), what="a chunk")[0].parents[1]
+    return k.eventually(lambda: site.objects("shards"), what="a chunk")[0].parents[2]
 
 
 @on_minio
@@ -226,6 +226,20 @@ def test_a_deleted_stream_can_be_restored_within_the_window_and_then_leaves_no_o
     assert len(site.objects("points")) < 20 and stranger.exists()
     owner.kill()
     assert read(site.recover(), "kept") == [b"kept"]
+
+
+def test_a_stream_that_a_restore_has_lost_leaves_no_object_after_the_window(site):
+    kinesis = k.client(site.new_server().start())
+    create(kinesis, "kept")
+    put(kinesis, b"kept", stream="kept")
+    before = site.back_up()["time"]
+    create(kinesis, STREAM)
+    put(kinesis, b"lost")
+    chunks = close_first_shard(site, kinesis)
+    site.lose_server()
+    kinesis = site.recover("--to", before, server_flags=SHORT_WINDOW)
+    k.eventually(lambda: not site.objects(f"shards/{chunks.name}") and not site.objects("deletions"), what="the collection")
+    assert read(kinesis, "kept") == [b"kept"]
 
 
 @pytest.mark.parametrize("folder", ["tails", "catalogs", "shards"])

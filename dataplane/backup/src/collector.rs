@@ -11,6 +11,7 @@ use anabranch_domain::{ShardUid, Timestamp};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tracing::{debug, warn};
 
+use crate::lost_shards::RESTORE_ROUND;
 use crate::objects::{self, CATALOGS, DELETIONS, Deletions, TAILS, round_of};
 use crate::survey::list_chunks;
 use crate::{BackupError, CONCURRENT_REQUESTS, Claim, holds, owners};
@@ -125,7 +126,13 @@ impl Collector<'_> {
 
     async fn collect_deleted(&self, kept: &KeptPoints) -> Result<(), BackupError> {
         for object in self.bucket.list_all(DELETIONS).await? {
-            if !round_of(&object.name).is_some_and(|it| kept.follow(it.0, it.1)) {
+            let round = round_of(&object.name);
+            let Some((generation, round)) = round.filter(|it| kept.follow(it.0, it.1)) else {
+                continue;
+            };
+            // Volumes that have taken the prefix back may retain these shards, and a later restore has a record of its own.
+            if round == RESTORE_ROUND && generation != self.claim.generation {
+                self.delete(vec![object.name]).await?;
                 continue;
             }
             let deletions: Deletions = match objects::read(self.bucket, &object.name).await {

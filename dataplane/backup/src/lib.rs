@@ -5,14 +5,14 @@
 //! points/CLAIM/ROUND-TIME           a restore point: a catalog, and the end of each shard
 //! catalogs/GENERATION/ROUND-RANDOM  streams, manifests and encrypted secrets
 //! tails/GENERATION/ROUND-POD-RANDOM entries of many shards that no chunk has yet
-//! deletions/GENERATION/ROUND-RANDOM shards that have expired or were deleted
+//! deletions/GENERATION/ROUND-RANDOM shards that have expired or were deleted, or that a restore has lost
 //! holds/GENERATION/TIME-POINT       a copy of a point that a restore reads: the owner deletes nothing meanwhile
 //! ```
 //!
 //! It knows neither Raft nor Kubernetes: a single server and the operator each implement [`Installation`].
 //!
 //! **Invariants:** a point is written after everything that it names. An error never deletes anything, and neither does the absence
-//! of a shard from the catalog.
+//! of a shard from a running catalog.
 
 mod activity;
 mod checker;
@@ -28,6 +28,7 @@ mod holds;
 mod inline_credentials;
 mod installation;
 mod key_check;
+mod lost_shards;
 mod metrics;
 #[cfg(test)]
 mod model_test;

@@ -8,6 +8,8 @@ use crate::checker::Checker;
 
 #[path = "check_test.rs"]
 mod checks;
+#[path = "lost_shards_test.rs"]
+mod lost_shards;
 
 /// A quiet installation, whose pod treats its logs as a real one does.
 struct Quiet(Bucket, Mutex<World>);
@@ -97,6 +99,10 @@ impl Site {
     }
 
     fn start(quiet: &Arc<Quiet>, clock: &Arc<TestClock>) -> Backup {
+        Self::start_as(Claim::first(1), quiet, clock)
+    }
+
+    fn start_as(claim: Claim, quiet: &Arc<Quiet>, clock: &Arc<TestClock>) -> Backup {
         let options = BackupOptions {
             interval: WINDOW,
             window: WINDOW,
@@ -105,7 +111,7 @@ impl Site {
         };
         Backup::new(
             quiet.0.clone(),
-            Claim::first(1),
+            claim,
             Arc::clone(quiet) as _,
             options,
             Arc::clone(clock) as _,

@@ -439,6 +439,8 @@ async fn run(seed: u64) -> usize {
         let (name, claimed_at) = (String::new(), clock.now());
         let taking = owners::take_over(&bucket, random.u64(..), Owner { name, claimed_at });
         let next = taking.await.unwrap();
+        let recording = restore::record_lost_shards(&bucket, next, &plan.catalog);
+        recording.await.unwrap();
         let objects = backend.objects();
         assert!(matches!(
             backup.now().await,

@@ -18,6 +18,7 @@ use serde_json::Value;
 pub use crate::holds::{held_point, hold};
 use crate::key_check::encrypted_streams;
 pub use crate::key_check::still_missing_key;
+pub use crate::lost_shards::record_lost_shards;
 use crate::objects::{self, CatalogObject};
 use crate::secrets::unsaved_secrets;
 use crate::tail_reads::needed_entries;

@@ -261,12 +261,17 @@ impl BucketRestore {
         shards.stop().await;
         written?;
         if !self.is_drill {
-            self.take_over(found, &**store).await?;
+            self.take_over(found, &plan, &**store).await?;
         }
         Ok(())
     }
 
-    async fn take_over(&self, found: &Found, store: &dyn Store) -> anyhow::Result<()> {
+    async fn take_over(
+        &self,
+        found: &Found,
+        plan: &RestorePlan,
+        store: &dyn Store,
+    ) -> anyhow::Result<()> {
         let id = u64::try_from(SystemEntropy::new().random_u128() >> 64).expect("64 bits");
         let (name, claimed_at) = (owner_name(&self.target), SystemClock.now());
         let claim = owners::take_over(&self.bucket, id, Owner { name, claimed_at }).await;
@@ -281,6 +286,8 @@ impl BucketRestore {
                 "chunks have vanished from the bucket: run the command again"
             );
         }
+        let recording = restore::record_lost_shards(&self.bucket, claim, &plan.catalog);
+        recording.await.context("record the lost shards")?;
         let stored = StoredClaim::new(claim).at(self.bucket.url(), id);
         stored.write(store).await
     }

@@ -236,6 +236,7 @@ impl BackupController {
         let own =
             |state: &mut BucketState| (state.claim, state.has_sole_copies) = (Some(claim), true);
         self.state.update(own).await?;
+        restore::record_lost_shards(&self.bucket, claim, &plan.catalog).await?;
         let (client, namespace) = (&self.client, &self.namespace);
         if let Some(found) = &found.secrets {
             let all = secrets::to_objects(found, self.keys_secret.as_deref())?;

@@ -1,0 +1,73 @@
+//! Records the shards that a restore leaves behind in the bucket, so that the collector deletes their chunks.
+//!
+//! These are the shards that are newer than its point, the former internal shards, and those of retained streams. They count as deleted
+//! before the first round of the new generation, so they stay as long as any point of an earlier one.
+
+use std::collections::BTreeSet;
+
+use anabranch_bucket::Bucket;
+use anabranch_domain::ShardUid;
+use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::tiering::ChunkName;
+use futures_util::future::try_join_all;
+
+use crate::objects::{self, DELETIONS, Deletions, PAGE_NAMES, round_name};
+use crate::{BackupError, Claim};
+
+/// The round of the record. No point has it.
+pub(crate) const RESTORE_ROUND: u64 = 0;
+const SHARDS: &str = "shards/";
+
+/// For the restore of `catalog`, after it has made `claim` and before it accepts records.
+pub async fn record_lost_shards(
+    bucket: &Bucket,
+    claim: Claim,
+    catalog: &Snapshot,
+) -> Result<(), BackupError> {
+    let folder = format!("{DELETIONS}{:010}/", claim.generation);
+    if !bucket.list(&folder, None, 1).await?.is_empty() {
+        // An earlier attempt has written it.
+        return Ok(());
+    }
+    let listings = (0..16).map(|digit| shards_with_chunks(bucket, digit));
+    let mut lost: BTreeSet<_> = try_join_all(listings)
+        .await?
+        .into_iter()
+        .flatten()
+        .collect();
+    for shard in catalog.streams.values().flat_map(|it| it.shards.values()) {
+        lost.remove(&shard.uid);
+    }
+    if lost.is_empty() {
+        return Ok(());
+    }
+    let name = round_name(DELETIONS, claim.generation, RESTORE_ROUND, "");
+    let shards = lost.into_iter().collect();
+    objects::write(bucket, &name, Deletions { shards }).await
+}
+
+/// Those whose UID begins with `digit`. A shard takes one listing at most.
+async fn shards_with_chunks(bucket: &Bucket, digit: u8) -> Result<BTreeSet<ShardUid>, BackupError> {
+    let start = format!("{SHARDS}{digit:x}");
+    let shard_of = |name: &str| {
+        let chunk = name
+            .parse()
+            .ok()
+            .or_else(|| ChunkName::of_lost_marker(name));
+        chunk.map(|it: ChunkName| it.shard)
+    };
+    let mut after = start.clone();
+    let mut shards = BTreeSet::new();
+    loop {
+        let mut page = bucket.list(SHARDS, Some(&after), PAGE_NAMES).await?;
+        page.retain(|it| it.name.starts_with(&start));
+        shards.extend(page.iter().filter_map(|it| shard_of(&it.name)));
+        let Some(last) = page.get(PAGE_NAMES - 1) else {
+            return Ok(shards);
+        };
+        after = match shard_of(&last.name) {
+            Some(shard) => ChunkName::after(shard, u64::MAX),
+            None => last.name.clone(),
+        };
+    }
+}

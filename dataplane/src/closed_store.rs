@@ -178,6 +178,9 @@ fn refusal(directory: &Path, error: StoreError) -> anyhow::Error {
         } => {
             " (the file system is read-only; if the kernel remounted it after an error, check the disk first)"
         }
+        StoreError::Corrupt { .. } => {
+            " (if `anabranch check --repair` fails too, restore a backup, or let other replicas fill an empty volume)"
+        }
         _ => "",
     };
     let context = format!("open the data directory {}{hint}", directory.display());

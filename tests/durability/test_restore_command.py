@@ -271,7 +271,6 @@ def test_a_backup_that_no_server_would_open_is_not_copied(server):
 def test_a_damaged_shard_is_reported_and_replaced_and_ends_once_it_is_repaired(server):
     kinesis = create(server)
     put(kinesis, b"intact")
-    # A start replays the last write, and refuses the directory if that is damaged.
     put(kinesis, b"last")
     server.stop()
     overwrite(server, b"intact", b"broken")
@@ -290,8 +289,6 @@ def test_a_damaged_shard_is_reported_and_replaced_and_ends_once_it_is_repaired(s
 def test_a_log_that_cannot_be_closed_costs_no_younger_stream_its_shards(server, new_stream):
     kinesis = create(server)
     put(kinesis, b"intact")
-    # A start replays the last write, and refuses the directory if that is damaged.
-    new_stream(server, 1)
     server.stop()
     overwrite(server, b"intact", b"broken")
     backup, server.data_dir = server.data_dir, server.scratch / "restored"

@@ -85,7 +85,7 @@ impl Replay {
         let flushed = stored(POSITION)?;
         let known_end = flushed.max(stored(END)?);
         check_present(segments, flushed.segment, known_end)?;
-        let mut tail = read_tail(segments, directory, flushed.segment)?;
+        let mut tail = read_tail(segments, directory, flushed.segment, known_end)?;
         if tail.end < known_end {
             return Err(damage(tail.end));
         }

@@ -239,3 +239,26 @@ fn a_damaged_small_value_is_refused_and_not_replayed() {
         assert!(refusal.contains(&place), "{refusal}");
     }
 }
+
+#[test]
+fn a_damaged_entry_in_the_last_write_before_a_stop_costs_only_itself() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let store = RocksStore::open(dir.path(), &options()).expect("a new store");
+    for index in 0..2 {
+        append(&store, 1, index, &value(index)).expect("written");
+    }
+    drop(store);
+    let mut bytes = fs::read(segment(dir.path())).expect("the log");
+    let last = find(&bytes, &value(1)).expect("the entry");
+    bytes[last] ^= 1;
+    fs::write(segment(dir.path()), bytes).expect("written");
+    for shard in 2..4 {
+        let store = RocksStore::open(dir.path(), &options()).expect("it starts");
+        let read = |index| store.get(Family::Log, &log_key(1, index));
+        assert_eq!(read(0).expect("intact").expect("present"), value(0));
+        let damaged = read(1);
+        let is_named = matches!(damaged, Err(StoreError::Corrupt { entry: Some(_), .. }));
+        assert!(is_named, "{damaged:?}");
+        append(&store, shard, 0, &value(2)).expect("written");
+    }
+}

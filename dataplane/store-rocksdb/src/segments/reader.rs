@@ -55,11 +55,12 @@ pub(crate) fn check_present(
 }
 
 /// Reads the frames from the start of `segment` on. Fails with [`StoreError::Corrupt`] if acknowledged bytes are damaged, and
-/// with [`StoreError::UnknownFormat`] at a frame of a newer release.
+/// with [`StoreError::UnknownFormat`] at a frame of a newer release. The log was synced up to `known_end` at least.
 pub(crate) fn read_tail(
     segments: &OpenSegments,
     directory: u128,
     segment: u64,
+    known_end: LogPosition,
 ) -> Result<Tail, StoreError> {
     let reader = Reader {
         segments,
@@ -89,6 +90,8 @@ pub(crate) fn read_tail(
     if segments.range(tail.end.segment + 2..).next().is_some() {
         return Err(damage(tail.end));
     }
+    // No frame follows the last one before a stop. A damaged value in it costs only itself, as in any other.
+    let synced = synced.max(known_end);
     // Frames after `synced` may be incomplete, and then all that follows was not acknowledged as durable.
     // The log continues right after the last whole frame, even if the incomplete one has started the next segment.
     let frames = std::mem::take(&mut tail.frames);

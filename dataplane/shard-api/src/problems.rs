@@ -19,9 +19,13 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a gateway reports a key that it lacked. It does not learn when the records expire.
 const MISSING_KEY_SHOWN_FOR: Duration = Duration::from_mins(5);
 
-const UNKNOWN_STATE_ADVICE: &str = "If this lasts, look at the pod's events and log. A shard works while a majority of its replicas does.";
-
-const ENDED_BACKUP_ADVICE: &str = "Start the server with --object-store again. To go on without a backup, create the file `no-backup` in the data directory and restart the server.";
+/// The problems that a status ranks in a way of their own. No pod sends these to another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    UnknownState,
+    EndedBackup,
+    Other,
+}
 
 /// What is wrong with a process that stores records, or with one of its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +38,7 @@ pub struct ServerProblem {
     pub advice: String,
     /// Whether puts or reads fail.
     pub is_error: bool,
+    kind: Kind,
 }
 
 impl ServerProblem {
@@ -44,6 +49,7 @@ impl ServerProblem {
             text,
             advice: advice.to_owned(),
             is_error: false,
+            kind: Kind::Other,
         }
     }
 
@@ -71,21 +77,29 @@ impl ServerProblem {
     /// The problem of a server that had a backup, and has started without its bucket.
     pub fn of_ended_backup() -> Self {
         let text = "The backup has ended, because the server was started without --object-store.";
-        Self::warning(text.to_owned(), ENDED_BACKUP_ADVICE)
+        let advice = "Start the server with --object-store again. To go on without a backup, create the file `no-backup` in the data directory and restart the server.";
+        Self {
+            kind: Kind::EndedBackup,
+            ..Self::warning(text.to_owned(), advice)
+        }
     }
 
     pub fn is_ended_backup(&self) -> bool {
-        self.advice == ENDED_BACKUP_ADVICE
+        self.kind == Kind::EndedBackup
     }
 
     /// The problem of a pod that does not answer.
     pub fn of_unknown_state(reason: &str) -> Self {
         let text = format!("Its state is unknown ({reason}).");
-        Self::warning(text, UNKNOWN_STATE_ADVICE)
+        let advice = "If this lasts, look at the pod's events and log. A shard works while a majority of its replicas does.";
+        Self {
+            kind: Kind::UnknownState,
+            ..Self::warning(text, advice)
+        }
     }
 
     pub fn is_unknown_state(&self) -> bool {
-        self.advice == UNKNOWN_STATE_ADVICE
+        self.kind == Kind::UnknownState
     }
 
     #[must_use]
@@ -178,6 +192,7 @@ fn reported(response: pb::DescribeResponse) -> Vec<ServerProblem> {
         text: it.text,
         advice: it.advice,
         is_error: it.is_error,
+        kind: Kind::Other,
     });
     clock.into_iter().chain(disk).chain(others).collect()
 }

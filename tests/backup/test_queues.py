@@ -25,6 +25,7 @@ def test_a_queue_returns_with_what_was_not_acknowledged(site):
     queue.put(b"waiting")
     site.back_up()
     site.lose_server()
+    assert f"\nqueues: {queue.name}\n" in site.restore("--dry-run")[1].stdout
     queue.kinesis = site.recover()
     queue.put(b"new")
     assert data(queue.take(2)) == [b"new", b"waiting"]

@@ -203,6 +203,7 @@ struct Report {
     #[serde(skip)]
     point_time: Timestamp,
     streams: Vec<RestoredStream>,
+    queues: Vec<String>,
     pipes: Vec<String>,
     missing: Vec<String>,
     notes: Vec<String>,
@@ -236,6 +237,11 @@ impl Report {
             .streams
             .values()
             .filter(|it| !it.name.is_internal());
+        let queues = found
+            .snapshot
+            .streams
+            .values()
+            .flat_map(|it| it.queues.keys());
         let (pipes, others): (Vec<_>, Vec<_>) =
             found.manifests.iter().partition(|it| it["kind"] == "Pipe");
         let pipes = pipes
@@ -275,6 +281,7 @@ impl Report {
             time: time_text(found.point.name.time),
             point_time: found.point.name.time,
             streams: streams.map(|it| stream(it)).collect(),
+            queues: queues.map(ToString::to_string).collect(),
             pipes: pipes.iter().map(|pipe| pipe.name.clone()).collect(),
             missing,
             notes: notes
@@ -299,7 +306,9 @@ impl Report {
             format!("restore point: {}", describe_time(self.point_time)),
             align_columns(&rows).trim_end().to_owned(),
         ];
-        lines.extend((!self.pipes.is_empty()).then(|| format!("pipes: {}", self.pipes.join(", "))));
+        for (kind, names) in [("queues", &self.queues), ("pipes", &self.pipes)] {
+            lines.extend((!names.is_empty()).then(|| format!("{kind}: {}", names.join(", "))));
+        }
         lines.extend(self.missing.iter().map(|it| format!("missing: {it}")));
         lines.extend(self.notes.iter().map(|it| format!("note: {it}")));
         lines.join("\n")

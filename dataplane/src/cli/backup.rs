@@ -40,7 +40,8 @@ pub(super) struct BackupArgs {
 enum Command {
     /// Show the owner of the prefix, and the oldest and the newest restore point
     ///
-    /// Exits with 3 if the newest point is partial, too old or in the future, or if objects that it needs are missing.
+    /// Exits with 3 if the newest point is partial, too old or in the future, if objects that it needs are missing, or if an encryption
+    /// key was removed while its records still need it.
     Status {
         /// The age at which the newest point is too old
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]

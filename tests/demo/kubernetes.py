@@ -1,6 +1,7 @@
 """`make demo-cluster`: an autoscaled stream on a new Kubernetes cluster, under a load that rises and falls.
 
-It deletes the pod of a leader on the way, and verifies every record at the end. The exit code is 0 if all checks pass.
+On the way, it turns off the operator's node in the middle of a split, and deletes the pod of a leader. It verifies every record
+at the end. The exit code is 0 if all checks pass.
 """
 
 from __future__ import annotations
@@ -19,14 +20,17 @@ from pathlib import Path
 from cluster.kubectl import KubectlError
 from e2e import prometheus_image
 from e2e.installation import Installation, install
+from e2e.node_loss import node_to_lose, operators_node, shard_names
 from harness.cluster import Cluster
 from harness.traffic import Producer
 
 MANIFEST = Path(__file__).with_name("clicks.yaml")
 STREAM = "clicks"
 #: Records a second. A shard accepts 1,000.
-LOW, HIGH = 300, 3_000
+LOW, HIGH, HIGHER = 300, 1_200, 3_600
 RECORD_BYTES = 100
+#: Two operators, as in production, and the default time before the replicas of a lost node are replaced.
+VALUES = (*prometheus_image.VALUES, "operator.replicas=2", "placement.replaceAfterSeconds=600")
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 BEGAN = time.monotonic()
 
@@ -68,7 +72,7 @@ class Watch:
         self.line_seconds = 5
         self._printed = (time.monotonic(), 0, 0)
 
-    def until(self, what: str, is_true: Callable[[], object], seconds: float = 180) -> None:
+    def until(self, what: str, is_true: Callable[[], object], seconds: float = 180, pause: float = 1) -> None:
         deadline = time.monotonic() + seconds
         while True:
             self._print_reshards()
@@ -77,7 +81,7 @@ class Watch:
                 return
             if time.monotonic() > deadline:
                 raise DemoError(f"not within {seconds} s: {what}")
-            time.sleep(1)
+            time.sleep(pause)
 
     def wait(self, seconds: float) -> None:
         end = time.monotonic() + seconds
@@ -108,7 +112,7 @@ class Watch:
 def set_up(cluster: Cluster) -> Installation:
     step("Installing the chart, with its Prometheus")
     cluster.load_image("prometheus", prometheus_image.build)
-    installation = install(cluster, "anabranch", "--set", ",".join(prometheus_image.VALUES))
+    installation = install(cluster, "anabranch", "--set", ",".join(VALUES))
     step(f"kubectl apply -f tests/demo/{MANIFEST.name}")
     say(textwrap.indent(MANIFEST.read_text(), "  "))
     installation.kubectl("apply", "--filename", MANIFEST)
@@ -128,12 +132,41 @@ def warm_up(watch: Watch) -> None:
     watch.wait(10)
 
 
-def raise_load(watch: Watch) -> None:
-    step(f"Raising the load to {HIGH:,} records a second. The producer retries throttled records")
-    producer, began = watch.producer, time.monotonic()
-    producer.rate = HIGH
-    watch.until("throttling ends", lambda: watch.shards > 1 and producer.seconds_without_throttling(began) > 10)
+def raise_load(watch: Watch, rate: int, during_split: Callable[[], None] = lambda: None) -> None:
+    step(f"Raising the load to {rate:,} records a second. The producer retries throttled records")
+    installation, producer, began = watch.installation, watch.producer, time.monotonic()
+    shards, names = watch.shards, shard_names(installation, STREAM)
+    producer.rate = rate
+    watch.until("a split begins", lambda: shard_names(installation, STREAM) - names, pause=0.05)
+    during_split()
+
+    def has_settled() -> bool:
+        return watch.shards > shards and watch.is_active and producer.seconds_without_throttling(began) > 10
+
+    watch.until("throttling ends", has_settled)
     say(f"  The last put was throttled {max(producer.throttled_at - began, 0):.0f} s after the step", "32")
+
+
+def split_without_a_node(watch: Watch) -> None:
+    installation, began = watch.installation, time.monotonic()
+    with node_to_lose(installation, operators_node(installation)) as node:
+
+        def turn_off() -> None:
+            installation.cluster.kill_node(node)
+            step(f"Turned off {node} in the middle of the split. It ran the leading operator and one replica of each shard")
+
+        raise_load(watch, HIGH, turn_off)
+        raise_load(watch, HIGHER)
+        say(f"  Degraded: {installation.condition(STREAM, 'Degraded')['message']}")
+        say(f"  The longest time between two acknowledged puts was {longest_pause(watch.producer, began):.1f} s", "32")
+        step(f"Turning {node} on again")
+    watch.until("every shard has three replicas", lambda: installation.condition(STREAM, "Degraded").get("status") == "False")
+    say("  Every shard has three replicas again", "32")
+
+
+def longest_pause(producer: Producer, since: float) -> float:
+    times = [since, *sorted({it.at for it in producer.acknowledged.copy().values() if it.at > since}), time.monotonic()]
+    return max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
 
 
 def delete_leader(watch: Watch) -> None:
@@ -151,9 +184,7 @@ def delete_leader(watch: Watch) -> None:
         return any(it["type"] == "Ready" and it["status"] == "True" for it in conditions)
 
     watch.until(f"{pod} is ready again", is_back)
-    times = [began, *sorted({it.at for it in producer.acknowledged.copy().values() if it.at > began}), time.monotonic()]
-    pause = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
-    say(f"  The pod is back. The longest time between two acknowledged puts was {pause:.1f} s", "32")
+    say(f"  The pod is back. The longest time between two acknowledged puts was {longest_pause(producer, began):.1f} s", "32")
 
 
 def lower_load(watch: Watch) -> None:
@@ -169,6 +200,8 @@ def lower_load(watch: Watch) -> None:
 
 def verify(installation: Installation, producer: Producer) -> str:
     step(f"Reading all {producer.offered:,} records back")
+    if producer.failures:
+        raise DemoError(f"{len(producer.failures)} puts failed, such as {producer.failures[0]}")
     by_key = installation.records(STREAM)
     for key, records in by_key.items():
         numbers = [number for number, _ in records]
@@ -181,16 +214,15 @@ def verify(installation: Installation, producer: Producer) -> str:
     if foreign := {data for _, data in found} - {data for _, data in expected}:
         raise DemoError(f"{len(foreign)} records were never put, such as {min(foreign)}")
     # A put whose response was lost is stored again by the retry, as on AWS.
-    return (
-        f"All {len(expected):,} records are there, unchanged and with their sequence numbers. Duplicates: {len(found - expected)}"
-    )
+    duplicates = len(found - expected)
+    return f"No put failed. All {len(expected):,} records are there, unchanged and with their numbers. Duplicates: {duplicates}"
 
 
 def run(cluster: Cluster) -> None:
     installation = set_up(cluster)
     with Producer(installation.kinesis(), STREAM, size=RECORD_BYTES, retries=True) as producer:
         watch = Watch(installation, producer)
-        for scene in (warm_up, raise_load, delete_leader, lower_load):
+        for scene in (warm_up, split_without_a_node, delete_leader, lower_load):
             scene(watch)
     say(f"  {verify(installation, producer)}", "1;32")
 

@@ -20,6 +20,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from e2e.installation import Installation, install, process_of
+from e2e.node_loss import node_of, node_to_lose, operators_node, shard_names
 from harness.cluster import Cluster
 from harness.conditions import ReadyWatch, disagreements
 from harness.history import History, Put, Read, check, lost, staleness
@@ -27,11 +28,15 @@ from harness.history import History, Put, Read, check, lost, staleness
 #: Between two faults: what is broken is whole again before the next.
 PAUSE_SECONDS = 3
 FEW_SHARDS = 2
+#: Twice the time within which a handover completes.
+NODE_OFF_SECONDS = 10
 #: With many shards: the records of a call and the pause after it. Four producers put about 1,000 records a second.
 BATCH_RECORDS = 100
 BATCH_PAUSE_SECONDS = 0.3
 #: An SDK does not repeat the failed records of a batch. The producers do, as often as boto3 repeats a call.
 BATCH_ATTEMPTS = 5
+#: The default. With it, the replicas of a node that is off stay on their pods.
+KEEP_PODS = "placement.replaceAfterSeconds=600"
 
 
 @dataclass(frozen=True)
@@ -191,6 +196,8 @@ class Faults:
             "the operator is killed": self.kill_operator,
             "the pods are restarted one by one": self.restart,
             "shards are split and merged": self.reshard,
+            "the operator's node is turned off during a reshard": self.lose_operators_node_in_reshard,
+            "shards are split and merged while a node is off": self.reshard_without_a_node,
         }
 
     def is_whole(self) -> bool:
@@ -259,14 +266,37 @@ class Faults:
         self.installation.until_rolled_out(self.stream.name)
 
     def reshard(self) -> None:
+        self._until_shards(self._scale())
+
+    def lose_operators_node_in_reshard(self) -> None:
+        with node_to_lose(self.installation, operators_node(self.installation)) as node:
+            before = shard_names(self.installation, self.stream.name)
+            shards = self._scale()
+            self.installation.until("the reshard has begun", lambda: shard_names(self.installation, self.stream.name) - before)
+            time.sleep(self.chance.uniform(0, 0.3))
+            self.installation.cluster.kill_node(node)
+            time.sleep(NODE_OFF_SECONDS)
+        self._until_shards(shards)
+
+    def reshard_without_a_node(self) -> None:
+        nodes = {node_of(self.installation, pod) for pod in self.stream.pods} - {operators_node(self.installation)}
+        with node_to_lose(self.installation, self.chance.choice(sorted(nodes))) as node:
+            self.installation.cluster.kill_node(node)
+            self.reshard()
+
+    def _scale(self) -> int:
+        """Asks for another number of shards, and returns it."""
         name, all_shards = self.stream.name, self.stream.shards
         if self.stream.is_wide:
             # Merges every pair, or splits every shard again.
             shards = all_shards // 2 if self.installation.has_shards(name, all_shards) else all_shards
         else:
-            shards = self.chance.choice([2, 3, 4])
+            shards = self.chance.choice([count for count in (2, 3, 4) if not self.installation.has_shards(name, count)])
         self.kubectl("scale", f"datastream/{name}", f"--replicas={shards}")
-        self.installation.until(f"{shards} shards", lambda: self.installation.has_shards(name, shards), 180)
+        return shards
+
+    def _until_shards(self, shards: int) -> None:
+        self.installation.until(f"{shards} shards", lambda: self.installation.has_shards(self.stream.name, shards), 180)
 
 
 def run(installation: Installation, rounds: int, seed: int, shards: int = FEW_SHARDS) -> dict:
@@ -301,7 +331,7 @@ def run(installation: Installation, rounds: int, seed: int, shards: int = FEW_SH
         "shardsWithPuts": len({put.shard for put in history.puts}),
         "reads": len(history.reads),
         "failures": clients.failures,
-        # No fault lasts long enough for that. Failures beside a lost node point to the test cluster.
+        # More than the faults that turn a node off point to the test cluster.
         "nodesLost": max(0, installation.cluster.nodes_lost() - nodes_lost),
         "contradictions": check(history) + disagreements(watch.samples, clients.acknowledgements()),
         "lost": [f"{put.shard} {put.number} {put.data}" for put in lost(history)],
@@ -317,7 +347,7 @@ def main() -> int:
     chosen = arguments.parse_args()
     cluster = Cluster.made()
     try:
-        report = run(install(cluster, "anabranch"), chosen.rounds, chosen.seed, chosen.shards)
+        report = run(install(cluster, "anabranch", "--set", KEEP_PODS), chosen.rounds, chosen.seed, chosen.shards)
     except BaseException:
         print(f"chaos: logs and objects are in {cluster.keep('chaos')}", file=sys.stderr)
         raise

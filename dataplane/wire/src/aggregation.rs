@@ -17,6 +17,8 @@ use crate::Blob;
 
 const MAGIC: [u8; 4] = [0xF3, 0x89, 0x9A, 0xC2];
 const DIGEST_BYTES: usize = 16;
+/// A partition key has at most 256 characters. A longer key counts as none, because readers copy it for each of its records.
+const KEY_BYTES_MAX: usize = 256 * 4;
 
 /// The repeated fields of `AggregatedRecord`.
 const PARTITION_KEY: u32 = 1;
@@ -50,14 +52,13 @@ pub struct AggregateMember<'a> {
 }
 
 impl Aggregate {
-    /// Packs records that have the same keys.
-    pub fn of_key(partition_key: &str, explicit_hash_key: Option<&str>, data: Vec<Blob>) -> Self {
-        let mut message = Vec::new();
+    /// The data of one record that contains records with the same keys.
+    pub fn pack(partition_key: &str, explicit_hash_key: Option<&str>, data: Vec<Blob>) -> Blob {
+        let mut message = MAGIC.to_vec();
         encode_table_entry(PARTITION_KEY, partition_key.as_bytes(), &mut message);
         if let Some(key) = explicit_hash_key {
             encode_table_entry(EXPLICIT_HASH_KEY, key.as_bytes(), &mut message);
         }
-        let records = data.len();
         for Blob(data) in data {
             let record = PackedRecord {
                 partition_key_index: 0,
@@ -66,8 +67,9 @@ impl Aggregate {
             };
             prost::encoding::message::encode(RECORD, &record, &mut message);
         }
-        let message = message.into();
-        Self { message, records }
+        let digest = Md5::digest(&message[MAGIC.len()..]);
+        message.extend_from_slice(&digest);
+        Blob::from(message)
     }
 
     /// Whether `data` starts like an aggregate.
@@ -127,6 +129,23 @@ impl Aggregate {
         })
     }
 
+    /// The hash key of each record, in order. `None` for a record without a valid key. Needs 32 bytes of memory for each key.
+    pub fn hash_keys(&self) -> impl Iterator<Item = Option<u128>> + use<> {
+        // Many records can share one long key, so each key is read only once.
+        let hash = |key: &[u8]| Some(u128::from_be_bytes(Md5::digest(key).into()));
+        let parse = |key: &[u8]| str::from_utf8(key).ok()?.parse::<u128>().ok();
+        let hashed: Vec<_> = self.table(PARTITION_KEY).into_iter().map(hash).collect();
+        let explicit = self.table(EXPLICIT_HASH_KEY).into_iter();
+        let explicit: Vec<_> = explicit.map(parse).collect();
+        self.packed_records().map(move |record| {
+            let entry = |table: &[Option<u128>], index| *table.get(usize::try_from(index).ok()?)?;
+            match record.explicit_hash_key_index {
+                Some(index) => entry(&explicit, index),
+                None => entry(&hashed, record.partition_key_index),
+            }
+        })
+    }
+
     /// Replaces the data of each record, or removes the record.
     #[must_use]
     pub fn filter_map(self, mut change: impl FnMut(Blob) -> Option<Blob>) -> Self {
@@ -178,6 +197,9 @@ impl Aggregate {
 
 fn table_entry<'a>(table: &[&'a [u8]], index: u64) -> Option<&'a str> {
     let key: &'a [u8] = table.get(usize::try_from(index).ok()?)?;
+    if key.len() > KEY_BYTES_MAX {
+        return None;
+    }
     str::from_utf8(key).ok()
 }
 
@@ -256,6 +278,27 @@ mod tests {
             b"\x0a\x01\xff",
         ] {
             assert_eq!(parse(&[&valid[..], invalid].concat()), None);
+        }
+    }
+
+    #[test]
+    fn a_hash_key_is_the_explicit_one_or_that_of_the_partition_key() {
+        let of_a = 0x0cc1_75b9_c0f1_b6a8_31c3_99e2_6977_2661;
+        for (explicit, expected) in [(None, Some(of_a)), (Some("7"), Some(7)), (Some("x"), None)] {
+            let data = Aggregate::pack("a", explicit, vec![Blob::default(); 2]);
+            let aggregate = Aggregate::parse(&data).expect("an aggregate");
+            assert_eq!(aggregate.hash_keys().collect::<Vec<_>>(), [expected; 2]);
+        }
+    }
+
+    #[test]
+    fn a_key_that_no_record_could_have_counts_as_none() {
+        for (characters, is_valid) in [(256, true), (257, false)] {
+            let key = "🌊".repeat(characters);
+            let data = Aggregate::pack(&key, None, vec![Blob::default()]);
+            let aggregate = Aggregate::parse(&data).expect("an aggregate");
+            let expected = is_valid.then_some(key.as_str());
+            assert!(aggregate.partition_keys().eq([expected]));
         }
     }
 

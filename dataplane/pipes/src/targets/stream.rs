@@ -89,11 +89,16 @@ impl StreamTarget {
     }
 
     /// The indexes for the next call, from the start of `pending`.
-    fn next_call(&self, entries: &[Entry], pending: &[usize], records_max: usize) -> Vec<usize> {
+    fn next_call(
+        &self,
+        entries: &[Entry<'_>],
+        pending: &[usize],
+        records_max: usize,
+    ) -> Vec<usize> {
         let keeps_order = self.keeps_key_order.load(Ordering::Relaxed);
         let mut keys = HashSet::new();
         let indexes = pending.iter().copied().filter(|index| {
-            let key = entries[*index].request.partition_key.as_deref();
+            let key = entries[*index].partition_key();
             keeps_order || key.is_none_or(|key| keys.insert(key))
         });
         let mut call = Vec::new();
@@ -112,11 +117,11 @@ impl StreamTarget {
     async fn put(
         &self,
         batch: &Batch<'_>,
-        entries: &[Entry],
+        entries: &[Entry<'_>],
         call: &[usize],
         pending: &mut Vec<usize>,
     ) -> Result<(), DeliveryError> {
-        let requests = call.iter().map(|index| entries[*index].request.clone());
+        let requests = call.iter().map(|index| entries[*index].request());
         let input = PutRecordsInput {
             stream_name: Some(self.stream.clone()),
             records: requests.collect(),

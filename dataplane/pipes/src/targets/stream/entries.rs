@@ -3,6 +3,7 @@
 //! The KCL discards an aggregate that has a member outside of its shard, and the shards of the target are not those of the source.
 //! So an aggregate becomes one record for each of its keys, which is right for any shards.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use anabranch_domain::HashKey;
@@ -15,10 +16,12 @@ use crate::batch::UserRecord;
 const KEY_CHARS_MAX: usize = 256;
 
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct Entry<'a> {
     /// The place of its record in the batch.
     pub(super) offset: usize,
-    pub(super) request: PutRecordsRequestEntry,
+    partition_key: Cow<'a, Option<Text>>,
+    hash_key: Option<HashKey>,
+    data: Cow<'a, Blob>,
 }
 
 /// The members of an aggregate that have the same keys.
@@ -28,30 +31,42 @@ struct Group<'a> {
     data: Vec<Blob>,
 }
 
-impl Entry {
+impl Entry<'_> {
+    pub(super) fn partition_key(&self) -> Option<&str> {
+        self.partition_key.as_deref()
+    }
+
+    pub(super) fn request(&self) -> PutRecordsRequestEntry {
+        PutRecordsRequestEntry {
+            data: Blob::clone(&self.data),
+            partition_key: Option::clone(&self.partition_key),
+            explicit_hash_key: self.hash_key.map(|it| Text::from(it.to_string())),
+        }
+    }
+
     /// What it adds to a call.
     pub(super) fn bytes(&self) -> usize {
-        self.request.data.len() + self.request.partition_key.as_deref().map_or(0, str::len)
+        self.data.len() + self.partition_key().map_or(0, str::len)
     }
 }
 
 /// In the order of the records.
-pub(super) fn entries(records: &[UserRecord]) -> Vec<Entry> {
+pub(super) fn entries(records: &[UserRecord]) -> Vec<Entry<'_>> {
     let mut entries = Vec::with_capacity(records.len());
     for (offset, record) in records.iter().enumerate() {
-        let entry = |request| Entry { offset, request };
         if let Some(aggregate) = Aggregate::parse(&record.data) {
             let groups = groups(
                 &aggregate,
                 record.partition_key.as_deref().unwrap_or(&record.shard),
             );
-            entries.extend(groups.into_iter().map(Group::into_request).map(entry));
+            entries.extend(groups.into_iter().map(|it| it.into_entry(offset)));
         } else {
-            entries.push(entry(PutRecordsRequestEntry {
-                data: record.data.clone(),
-                partition_key: record.partition_key.clone(),
-                explicit_hash_key: None,
-            }));
+            entries.push(Entry {
+                offset,
+                partition_key: Cow::Borrowed(&record.partition_key),
+                hash_key: None,
+                data: Cow::Borrowed(&record.data),
+            });
         }
     }
     entries
@@ -83,16 +98,17 @@ fn groups<'a>(aggregate: &'a Aggregate, outer_key: &'a str) -> Vec<Group<'a>> {
 }
 
 impl Group<'_> {
-    fn into_request(self) -> PutRecordsRequestEntry {
+    fn into_entry(self, offset: usize) -> Entry<'static> {
         let hash_key = self.hash_key.map(|it| it.to_string());
         let data = match <[Blob; 1]>::try_from(self.data) {
             Ok([only]) => only,
-            Err(all) => Aggregate::of_key(self.partition_key, hash_key.as_deref(), all).to_blob(),
+            Err(all) => Aggregate::pack(self.partition_key, hash_key.as_deref(), all),
         };
-        PutRecordsRequestEntry {
-            data,
-            partition_key: Some(Text::from(self.partition_key)),
-            explicit_hash_key: hash_key.map(Text::from),
+        Entry {
+            offset,
+            partition_key: Cow::Owned(Some(Text::from(self.partition_key))),
+            hash_key: self.hash_key,
+            data: Cow::Owned(data),
         }
     }
 }

@@ -5,10 +5,16 @@ from __future__ import annotations
 import base64
 import json
 import os
+import threading
+import urllib.error
+import urllib.request
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pipes.programs import PipeProcess
 from pipes.stand_ins import StandIn, dead_letters_to, manifests, put
 from pipes.test_catalog import apply, create
 from pipes.test_formats import listed, store, stored
 from pipes.workers import call
+from types import SimpleNamespace
 
 import pytest
 
@@ -128,3 +134,51 @@ def test_an_error_and_a_dead_letter_that_quote_an_encrypted_record_stay_encrypte
         [letter] = read_all(kinesis, "failed", SHARD, at_least=1)
         assert MARK.encode() in letter["Data"] and letter["EncryptionType"] == "KMS"
         assert marks_in_log(server) == 0
+
+
+class SlowGateway(BaseHTTPRequestHandler):
+    """Confirms `StartStreamEncryption`, but passes only the other calls on to a server, which so never learns of the change."""
+
+    def do_POST(self) -> None:
+        operation = self.headers["x-amz-target"].rpartition(".")[2]
+        body = self.rfile.read(int(self.headers["content-length"]))
+        if operation == "StartStreamEncryption":
+            self.send_response(200)
+            self.end_headers()
+            return
+        try:
+            response = urllib.request.urlopen(urllib.request.Request(self.server.behind, body, dict(self.headers)), timeout=60)
+        except urllib.error.HTTPError as error:
+            response = error
+        self.server.answered.add(operation)
+        with response:
+            self.send_response(response.status)
+            self.send_header("content-type", response.headers["content-type"])
+            self.end_headers()
+            while chunk := response.read1():
+                self.wfile.write(chunk)
+
+    def log_message(self, *_) -> None:
+        pass
+
+
+def test_a_gateway_that_has_not_learnt_of_the_encryption_stores_no_dead_letter(kinesis, server, make_stream, tmp_path):
+    stream, failed = make_stream(), make_stream()
+    encrypt(kinesis, stream)
+    put(kinesis, stream, MARK)
+    gateway = ThreadingHTTPServer(("127.0.0.1", 0), SlowGateway)
+    gateway.behind, gateway.answered, gateway.handle_error = server.endpoint, set(), lambda *_: None
+    threading.Thread(target=gateway.serve_forever, args=(0.05,), daemon=True).start()
+    with gateway, StandIn(lambda _: (422, {}, "no")) as target:
+        spec = {"to": {"webhook": {"url": target.url}}, **dead_letters_to(failed)}
+        (file := tmp_path / "pipe.yaml").write_text(manifests({stream: spec}))
+        slow = SimpleNamespace(endpoint=f"http://127.0.0.1:{gateway.server_port}")
+        pipe = PipeProcess(slow, tmp_path / "pipe.log", ("--file", str(file)))
+        try:
+            eventually(lambda: "PutRecord" in gateway.answered, what="the put of the dead letter", details=pipe.log)
+            assert read_all(kinesis, failed, SHARD) == []
+            encrypt(kinesis, failed)
+            assert [it["EncryptionType"] for it in read_all(kinesis, failed, SHARD, at_least=1, seconds=30)] == ["KMS"]
+        finally:
+            pipe.kill()
+            gateway.shutdown()

@@ -23,6 +23,10 @@ pub(crate) async fn execute(
     let (name, arn) = (input.stream_name.as_deref(), input.stream_arn.as_deref());
     let stream = addressing::serving_stream(&snapshot, name, arn)?;
     let dry_run = input.dry_run;
+    if input.requires_encryption == Some(true) && stream.encryption.is_none() {
+        let message = format!("Stream {} is not encrypted yet.", stream.name);
+        return Err(ApiError::new(ErrorKind::InvalidArgumentException, message));
+    }
     let record = validate(services, account, &stream, input)?;
     let encryption_key = put::encryption_key(services, &stream)?;
     put::refuse_dry_run(Action::PutRecord, dry_run)?;

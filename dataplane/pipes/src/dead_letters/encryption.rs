@@ -2,28 +2,23 @@
 //!
 //! A dead letter is a new record with the same data. So the pipe gives an unencrypted failure stream the key of its own stream.
 
-use std::time::Duration;
-
 use anabranch_client::{CallError, Kinesis, stream_summary};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::StartStreamEncryptionInput;
-use tokio::time::sleep;
 use tracing::info;
 
-/// The time for other gateways to learn of the change.
-const PROPAGATION: Duration = Duration::from_secs(2);
-
-/// Starts the encryption of the stream `failures`, unless it is encrypted or `source` no longer is.
+/// Starts the encryption of the stream `failures`, unless it is encrypted or `source` no longer is. Returns whether
+/// `failures` is encrypted. Other gateways may not know that yet.
 pub(super) async fn encrypt_like(
     kinesis: &Kinesis,
     failures: &str,
     source: &str,
-) -> Result<(), CallError> {
+) -> Result<bool, CallError> {
     if stream_summary(kinesis, failures).await?.key_id.is_some() {
-        return Ok(());
+        return Ok(true);
     }
     let Some(key_id) = stream_summary(kinesis, source).await?.key_id else {
-        return Ok(());
+        return Ok(false);
     };
     let input = StartStreamEncryptionInput {
         stream_name: Some(failures.to_owned()),
@@ -38,6 +33,5 @@ pub(super) async fn encrypt_like(
         stream = failures,
         source, "encryption started for dead letters"
     );
-    sleep(PROPAGATION).await;
-    Ok(())
+    Ok(true)
 }

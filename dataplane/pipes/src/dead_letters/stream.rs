@@ -35,7 +35,8 @@ pub(super) struct FailureStream {
 }
 
 impl FailureStream {
-    async fn encrypt(&self) -> Result<(), DeliveryError> {
+    /// Returns whether the stream is encrypted.
+    async fn encrypt(&self) -> Result<bool, DeliveryError> {
         let started = encrypt_like(&self.kinesis, &self.name, &self.source).await;
         started.map_err(|error| {
             let message = format!(
@@ -55,14 +56,15 @@ impl FailureStream {
 #[async_trait]
 impl DeadLetters for FailureStream {
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
-        if batch.records.iter().any(|it| it.is_encrypted) {
-            self.encrypt().await?;
-        }
+        let has_encrypted = batch.records.iter().any(|it| it.is_encrypted);
+        let is_encrypted = has_encrypted && self.encrypt().await?;
         for document in encode(batch, failure, RECORD_BYTES_MAX) {
             let input = PutRecordInput {
                 stream_name: Some(self.name.clone()),
                 data: Blob::from(document.into_bytes()),
                 partition_key: Some(Text::from(batch.shard)),
+                // A gateway that has not learnt of the encryption refuses the put, and the engine repeats it.
+                requires_encryption: is_encrypted.then_some(true),
                 ..PutRecordInput::default()
             };
             let put = self.kinesis.call(Action::PutRecord, &input).await;

@@ -18,6 +18,8 @@ structure! {
         stream_id: Option<String> = "StreamId": STREAM_ID,
         /// Checks the request without executing it.
         dry_run: Option<bool> = "DryRun": BOOLEAN_OBJECT,
+        /// Not on AWS: the put fails unless the record would be stored encrypted.
+        requires_encryption: Option<bool> = "AnabranchRequiresEncryption": BOOLEAN_OBJECT,
     }
 }
 

@@ -1,56 +1,114 @@
-"""After a split, a pipe delivers an aggregate with members of other shards, which the KCL discards."""
+"""After a split, the KPL sends the members of a misrouted aggregate again. Readers skip that aggregate, and no other."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from pipes import kpl
-from pipes.stand_ins import manifests, put
+from pipes.stand_ins import manifests
+from pipes.test_catalog import apply
+from pipes.test_control import anabranch
+from pipes.workers import call
 
 import pytest
 
+from harness import kinesis as k
 from harness.kinesis import eventually, open_shards, wait_active
 
 MEMBERS = kpl.members(20)
+DATA = sorted(data.decode() for _, data in MEMBERS)
 #: The members that belong into the shard of the first one, in which their aggregate lands.
 OWN = [it for it in MEMBERS if kpl.hash_key(it[0]) >> 127 == kpl.hash_key(MEMBERS[0][0]) >> 127]
 OTHERS = [it for it in MEMBERS if it not in OWN]
 
 
+def entry(members: list[kpl.Member]) -> dict:
+    """An aggregate as the KPL puts it."""
+    return {"PartitionKey": "a", "ExplicitHashKey": str(kpl.hash_key(members[0][0])), "Data": kpl.pack(members)}
+
+
+def split(kinesis, stream: str, at: int) -> str:
+    before = len(open_shards(kinesis, stream))
+    kinesis.split_shard(StreamName=stream, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(at))
+    wait_active(kinesis, stream)
+    eventually(lambda: len(open_shards(kinesis, stream)) > before, what="the children")
+    return stream
+
+
 @pytest.fixture
 def stream(kinesis, make_stream) -> str:
-    name = make_stream()
-    kinesis.split_shard(StreamName=name, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(2**127))
-    wait_active(kinesis, name)
-    eventually(lambda: len(open_shards(kinesis, name)) == 2, what="the children")
-    return name
+    return split(kinesis, make_stream(), 2**127)
 
 
 @pytest.fixture
-def deliver(kinesis, stream, start_pipe, postgres) -> Callable[[], list[str]]:
+def deliver(kinesis, start_pipe, postgres) -> Callable[[str], list[str]]:
     """Returns the data of all user records that reach an exactly-once target, sorted."""
 
-    def deliver() -> list[str]:
+    def deliver(stream: str) -> list[str]:
         table = stream.replace("-", "_")
         postgres.query(f"CREATE TABLE {table} (key int, round int)")
-        for key, _ in OWN[0], OTHERS[0]:
-            put(kinesis, stream, {"round": -1}, key=key)
+        starts = [it["HashKeyRange"]["StartingHashKey"] for it in open_shards(kinesis, stream)]
+        for start in starts:
+            kinesis.put_record(StreamName=stream, PartitionKey="k", ExplicitHashKey=start, Data=b'{"round": -1}')
         start_pipe(manifests({stream: {"to": {"postgresql": {"url": postgres.url, "table": table}}}}))
-        eventually(lambda: len(postgres.query(f"SELECT * FROM {table} WHERE round = -1")) == 2, what="the end of both shards")
+        eventually(lambda: len(postgres.query(f"SELECT * FROM {table} WHERE round = -1")) == len(starts), what="all shards")
         return sorted('{"key": %d, "round": %d}' % it for it in postgres.query(f"SELECT * FROM {table} WHERE round = 0"))  # noqa: UP031
 
     return deliver
 
 
-def test_an_equal_record_is_not_taken_for_a_second_copy(kinesis, stream, deliver):
-    """Release 0.3 has copied such aggregates into any shard, and nothing resends their members."""
-    packed = [OWN[0], OWN[0], *OTHERS]
-    kpl.put_aggregate(kinesis, stream, packed)
-    kinesis.put_record(StreamName=stream, PartitionKey=OWN[0][0], Data=OWN[0][1])
-    assert deliver() == sorted(data.decode() for _, data in [*packed, OWN[0]])
+@pytest.mark.parametrize("members", [OWN + OTHERS, OTHERS + OWN], ids=["one child", "the other child"])
+def test_resent_members_arrive_once(kinesis, stream, deliver, members):
+    kpl.put_aggregate(kinesis, stream, members)
+    kpl.put_by_shard(kinesis, stream, members)
+    assert deliver(stream) == DATA
 
 
-def test_members_that_the_kpl_does_not_resend_are_not_lost(kinesis, stream, deliver):
-    """A KPL that knows the child resends only the members of other shards."""
+def test_an_aggregate_without_every_sign_of_the_kpl_is_delivered(kinesis, stream, deliver):
+    copied_by_release_0_3 = [{"PartitionKey": "a", "Data": kpl.pack(it)} for it in (OWN + OTHERS, OTHERS + OWN)]
+    of_another_library = {**entry(MEMBERS), "PartitionKey": MEMBERS[0][0]}
+    routed_by_another_key = {**entry(MEMBERS), "ExplicitHashKey": str(kpl.hash_key(OWN[1][0]))}
+    kinesis.put_records(StreamName=stream, Records=[*copied_by_release_0_3, of_another_library, routed_by_another_key])
+    assert deliver(stream) == sorted(DATA * 4)
+
+
+def test_an_aggregate_with_the_keys_of_its_first_member_is_delivered(kinesis, stream, deliver):
+    kinesis.put_record(StreamName=stream, **entry([("a", b'{"round": 1}'), *MEMBERS]))
+    assert deliver(stream) == DATA
+
+
+def test_an_aggregate_that_has_never_fitted_one_shard_is_delivered(kinesis, make_stream, deliver):
+    stream = split(kinesis, make_stream(2), 2**126)
+    kinesis.put_records(StreamName=stream, Records=[entry(OWN + OTHERS), entry(OTHERS + OWN)])
+    assert deliver(stream) == sorted(DATA * 2)
+
+
+def test_a_copy_and_a_search_count_what_they_skip(kinesis, server, stream, make_stream):
+    copy = make_stream(3)
     kpl.put_aggregate(kinesis, stream, MEMBERS)
-    kpl.put_aggregate(kinesis, stream, OTHERS)
-    assert deliver() == sorted(data.decode() for _, data in MEMBERS + OTHERS)
+    kpl.put_by_shard(kinesis, stream, MEMBERS)
+    search = {"StreamName": stream, "PartitionKey": MEMBERS[0][0]}
+    pages = [call(server, "SearchRecords", **search)]
+    while not pages[-1]["IsAtEnd"]:
+        pages.append(call(server, "SearchRecords", **search, Cursor=pages[-1]["Cursor"]))
+    assert sum(len(it["Records"]) for it in pages) == 1
+    assert sum(it["MisroutedRecords"] for it in pages) == 1
+
+    apply(server, manifests({stream: {"from": "TrimHorizon", "to": {"stream": {"name": copy}}}}))
+    eventually(lambda: kpl.read_as_kcl(kinesis, copy) == kpl.by_key(MEMBERS), what="each member once")
+    assert f'anabranch_pipe_records_misrouted_total{{pipe="{stream}"}} 20\n' in server.metrics()
+    eventually(lambda: "skipped 20 records that the KPL resends" in anabranch(server, "status", stream), what="the note")
+
+
+def test_only_the_kpl_is_told_of_an_unknown_shard_so_that_it_resends_all_members(kinesis, server, stream):
+    def set_agent(request, **_):
+        request.headers["User-Agent"] = "KinesisProducerLibrary/1.0.7 | Linux"
+
+    def are_known(client) -> list[bool]:
+        results = client.put_records(StreamName=stream, Records=[entry(MEMBERS), entry(OWN)])["Records"]
+        return [it["ShardId"] in known for it in results]
+
+    known = {it["ShardId"] for it in open_shards(kinesis, stream)}
+    producer = k.client(server)
+    producer.meta.events.register("before-send", set_agent)
+    assert are_known(producer) == [False, True]
+    assert are_known(kinesis) == [True, True]

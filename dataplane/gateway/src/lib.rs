@@ -32,7 +32,7 @@ pub use credentials::{
 pub use fanout::{EventStream, Subscriptions, store_positions};
 pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission, is_read_only};
 pub use metrics::Metrics;
-pub use operations::{OperationOutput, dispatch};
+pub use operations::{Client, OperationOutput, dispatch};
 pub use pipe_content::reseal_pipe_state;
 pub use request::CallRates;
 pub use response_budget::ResponseBudget;

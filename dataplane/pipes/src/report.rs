@@ -5,8 +5,8 @@ mod fill;
 mod last_error;
 mod rejected;
 mod shares;
+mod skipped;
 mod starts;
-mod unreadable;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,8 +23,8 @@ use self::fill::Fill;
 use self::last_error::LastError;
 use self::rejected::RecentRejections;
 use self::shares::add_share;
+use self::skipped::SkippedRecords;
 use self::starts::Starts;
-use self::unreadable::UnreadableRecords;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
 use crate::spread::Load;
@@ -37,7 +37,7 @@ pub struct PipeReport {
     facts: Mutex<Facts>,
     pub(crate) letters: LetterClock,
     pub(crate) starts: Starts,
-    pub unreadable: UnreadableRecords,
+    pub skipped: SkippedRecords,
 }
 
 #[derive(Debug, Default)]
@@ -155,7 +155,7 @@ pub struct PipeHealth {
     pub given_up: u64,
     /// Fields of delivered records that had no column, since then.
     pub unmapped: u64,
-    /// A sentence that names them, and one about the records that the filter cannot read.
+    /// A sentence that names them, and the notes about skipped records.
     pub unmapped_fields: Option<String>,
     /// Records that the target has taken per second in the last minute. `None` if it is suddenly much faster.
     pub rate: Option<String>,
@@ -473,7 +473,7 @@ impl PipeReport {
             sent: facts.sent,
             given_up: facts.given_up,
             unmapped: facts.unmapped,
-            unmapped_fields: self.unreadable.note_before(sentence),
+            unmapped_fields: self.skipped.note_before(sentence),
             rate: per_minute.map(|records| per_second(records, RATE_INTERVAL)),
             last_error: blocking.or_else(|| facts.last_error.line()),
             blocked,

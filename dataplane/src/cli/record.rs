@@ -86,6 +86,7 @@ mod tests {
             data: Blob::from(data),
             partition_key: Some("river".into()),
             encryption_type: None,
+            is_misrouted: None,
         }
     }
 

@@ -67,6 +67,7 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         ..SearchInput::default()
     };
     let (mut found, mut searched, mut incomplete) = (0, 0, 0);
+    let mut misrouted = 0;
     loop {
         input.limit = Some(args.limit - found);
         let page: SearchOutput = kinesis.call(Operation::SEARCH_RECORDS, &input).await?;
@@ -76,6 +77,7 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         found += page.records.len();
         searched += page.searched_records;
         incomplete += page.incomplete_records;
+        misrouted += page.misrouted_records;
         let is_done = page.is_at_end || found >= args.limit || searched >= args.search;
         if is_done {
             let (searched, left) = (group_digits(searched), group_digits(page.remaining_records));
@@ -86,6 +88,12 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
                 args.output.print_status(&format!(
                     "{} records expand too far and were searched only in part",
                     group_digits(incomplete)
+                ));
+            }
+            if misrouted > 0 {
+                args.output.print_status(&format!(
+                    "aggregated records left out, because the KPL sent them again after a split: {}",
+                    group_digits(misrouted)
                 ));
             }
             return Ok(Outcome::Done);

@@ -21,6 +21,7 @@ struct PipeMetrics {
     unmapped: IntCounterVec,
     expired: IntCounterVec,
     unreadable: IntCounterVec,
+    misrouted: IntCounterVec,
 }
 
 impl PipeMetrics {
@@ -54,6 +55,10 @@ impl PipeMetrics {
             "anabranch_pipe_records_unreadable_total",
             "Records that the pipe skipped because its filter cannot read them as JSON",
         );
+        let misrouted = Opts::new(
+            "anabranch_pipe_records_misrouted_total",
+            "Members of aggregated records that the pipe skipped because the KPL resends them after a split",
+        );
         let pipes = IntGauge::new("anabranch_worker_pipes", "Pipes that this worker runs")?;
         registry.register(Box::new(pipes.clone()))?;
         let metrics = Self {
@@ -65,6 +70,7 @@ impl PipeMetrics {
             unmapped: IntCounterVec::new(unmapped, labels)?,
             expired: IntCounterVec::new(expired, labels)?,
             unreadable: IntCounterVec::new(unreadable, labels)?,
+            misrouted: IntCounterVec::new(misrouted, labels)?,
         };
         registry.register(Box::new(metrics.ready.clone()))?;
         registry.register(Box::new(metrics.batch_window.clone()))?;
@@ -73,6 +79,7 @@ impl PipeMetrics {
         registry.register(Box::new(metrics.unmapped.clone()))?;
         registry.register(Box::new(metrics.expired.clone()))?;
         registry.register(Box::new(metrics.unreadable.clone()))?;
+        registry.register(Box::new(metrics.misrouted.clone()))?;
         Ok(metrics)
     }
 
@@ -85,6 +92,7 @@ impl PipeMetrics {
         self.unmapped.reset();
         self.expired.reset();
         self.unreadable.reset();
+        self.misrouted.reset();
         let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
         let running = reports
             .values()
@@ -107,7 +115,9 @@ impl PipeMetrics {
             let expired = self.expired.with_label_values(labels);
             expired.inc_by(report.expired_records());
             let unreadable = self.unreadable.with_label_values(labels);
-            unreadable.inc_by(report.unreadable.total());
+            unreadable.inc_by(report.skipped.unreadable.total());
+            let misrouted = self.misrouted.with_label_values(labels);
+            misrouted.inc_by(report.skipped.misrouted.total());
         }
     }
 }

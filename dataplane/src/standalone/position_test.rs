@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::access::Caller;
-use anabranch_gateway::{OperationOutput, dispatch};
+use anabranch_gateway::{Client, OperationOutput, dispatch};
 use anabranch_process::{SystemClock, SystemEntropy};
 use anabranch_shard::StoreMetrics;
 use anabranch_store::{DiskMode, FaultyStore};
@@ -32,7 +32,7 @@ async fn call(components: &Components, action: Action, input: &Value) -> Result<
     let services = &components.services;
     let caller = Caller::root(services.snapshot().account.id);
     let request = decode(action, Codec::Json, &input.to_string().into()).unwrap();
-    let answer = dispatch(services, &caller, Codec::Json, request, None).await;
+    let answer = dispatch(services, &caller, Codec::Json, request, Client::default()).await;
     match answer.map_err(|error| error.kind)? {
         OperationOutput::Body(body) => Ok(serde_json::from_slice(&body).unwrap_or_default()),
         OperationOutput::EventStream(_) => panic!("{action} answers with events"),

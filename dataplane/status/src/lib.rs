@@ -12,6 +12,7 @@ mod details;
 mod health;
 mod history;
 mod hot_keys;
+pub mod misrouted;
 mod overview;
 mod pipe_objects;
 mod pipes;

@@ -17,6 +17,7 @@ use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ReplicaSelector, ShardClient,
 };
+use anabranch_wire::Blob;
 use bytes::Bytes;
 use cursor::Place;
 use decoded::{Decoded, Part, Parts, UNPACKED_BYTES_MAX, decode};
@@ -27,6 +28,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::Sources;
+use crate::misrouted::PutEntry;
 use crate::shapes::{FoundRecord, SearchOutput};
 
 /// How long one call searches.
@@ -93,6 +95,17 @@ struct QueuedRecord {
     partition_key: Option<Bytes>,
     explicit_hash_key: Option<HashKey>,
     data: Bytes,
+}
+
+impl QueuedRecord {
+    fn entry(&self) -> PutEntry<'_> {
+        let key = self.partition_key.as_deref();
+        PutEntry {
+            partition_key: key.and_then(|key| str::from_utf8(key).ok()),
+            explicit_hash_key: self.explicit_hash_key,
+            data: Blob(self.data.clone()),
+        }
+    }
 }
 
 /// One call of a search.
@@ -280,7 +293,9 @@ fn merge(sources: &mut [Source<'_>], page: &mut Page) {
             .begun
             .take()
             .filter(|(ordinal, _)| *ordinal == record.ordinal);
-        if let Some(parts) =
+        if record.entry().is_marked() {
+            page.output.misrouted_records += 1;
+        } else if let Some(parts) =
             page.examine(source.shard, &record, begun.map_or(0, |(_, parts)| parts))
         {
             source.begun = Some((record.ordinal, parts));

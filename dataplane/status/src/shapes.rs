@@ -509,6 +509,9 @@ pub struct SearchOutput {
     /// Records that expand too far to be searched to their ends, and may match.
     #[serde(default)]
     pub incomplete_records: u64,
+    /// Aggregated records that were left out, because the KPL has sent their members again after a split.
+    #[serde(default)]
+    pub misrouted_records: u64,
     /// Records behind those that were searched.
     pub remaining_records: u64,
     /// When the last searched record arrived.

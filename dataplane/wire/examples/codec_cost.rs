@@ -90,6 +90,7 @@ fn get_records(count: usize) -> GetRecordsOutput {
         data: data(index),
         partition_key: Some(Text::from(format!("key-{index:08}"))),
         encryption_type: None,
+        is_misrouted: None,
     };
     GetRecordsOutput {
         records: (0..count).map(record).collect(),

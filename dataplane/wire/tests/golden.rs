@@ -43,6 +43,7 @@ fn record() -> Record {
         data: Blob::from(&b"\x00\xffhello"[..]),
         partition_key: Some(Text::from("clé \"1\"\n")),
         encryption_type: None,
+        is_misrouted: None,
     }
 }
 

@@ -24,6 +24,11 @@ const STRICTER: &[(&str, &str)] = &[
         "recorded: less than 1 is refused with this constraint",
     ),
     (
+        "PutRecordInput.AnabranchRequiresEncryption made up",
+        "pipes send it with the dead letters of encrypted records",
+    ),
+    ("Record.AnabranchMisrouted made up", "only pipes receive it"),
+    (
         "StreamDescription.RetentionPeriodHours min",
         "the same shape as the input's",
     ),

@@ -89,6 +89,12 @@ impl Gateway {
     ) -> anyhow::Result<Self> {
         let account = catalog.snapshot().account.id;
         let shards = Arc::new(remote_shards(pods));
+        let catalog = anabranch_catalog::HandoverCatalog::new(
+            catalog,
+            Arc::clone(&shards) as _,
+            Arc::clone(&shards) as _,
+        );
+        tokio::spawn(Arc::clone(&catalog).run());
         let services = Services {
             queues: Queues::new(
                 Arc::clone(&catalog) as _,
@@ -149,7 +155,10 @@ impl Gateway {
             &self.caller,
             Codec::Cbor,
             request,
-            invocation,
+            anabranch_gateway::Client {
+                invocation,
+                is_kpl: false,
+            },
         )
         .await;
         answer.map_err(|error| {

@@ -284,13 +284,16 @@ impl PushState {
     fn event_frame(&mut self, batch: &ReadBatch) -> Bytes {
         let push = &self.push;
         let now = push.services.now();
-        let rendered = match records::render(&push.shard, batch) {
+        let mut rendered = match records::render(&push.shard, batch) {
             Ok(rendered) => rendered,
             Err(damaged) => {
                 error!(shard = %push.shard.id, %damaged, "stored records are corrupt");
                 return self.failure_frame();
             }
         };
+        if !push.consumer.is_registered() {
+            records::show_misrouted(batch, &mut rendered);
+        }
         let counters = push.services.metrics.streams.of(&push.stream.name);
         counters.fan_out_bytes.inc_by(rendered.counted_bytes);
         counters

@@ -30,9 +30,8 @@ use crate::http::admission::BodyBudget;
 use crate::http::authenticate::Authenticator;
 use crate::http::body::BodyError;
 use crate::http::overload::PutAdmission;
-use crate::operations;
+use crate::operations::{self, Client};
 use crate::own_operations::{self, OwnOperation};
-use crate::routing::Invocation;
 use crate::services::Services;
 
 /// Handles the requests of all connections.
@@ -107,7 +106,8 @@ impl Gateway {
         let unknown = || ApiError::bare(ErrorKind::UnknownOperationException);
         let action = Action::from_name(operation).ok_or_else(unknown)?;
         let request = decode_within(action, Codec::Json, body, self.bounds)?;
-        match operations::dispatch(&self.services, caller, Codec::Json, request, None).await? {
+        let client = Client::default();
+        match operations::dispatch(&self.services, caller, Codec::Json, request, client).await? {
             operations::OperationOutput::Body(body) => Ok(body),
             operations::OperationOutput::EventStream(_) => Err(unknown()),
         }
@@ -125,7 +125,7 @@ impl Gateway {
         if head.method != "POST" {
             protocol::classify(head, &[]).map_err(or_other_service)?;
         }
-        let mut invocation = Invocation::of(&parts.headers);
+        let mut client = Client::of(&parts.headers);
         let put = put_of(head);
         let mut throttle = |(action, codec), cause: Overload| {
             let error = self.throttled(cause.name());
@@ -135,7 +135,7 @@ impl Gateway {
         let mut admitted_put = None;
         if let Some(put) = put {
             let length = body::content_length(&body).map_err(body_error)?;
-            match self.puts.admit(length, &mut invocation) {
+            match self.puts.admit(length, &mut client.invocation) {
                 Ok(admitted) => admitted_put = Some(admitted),
                 Err(cause) => {
                     body::discard(body, self.body_time_limit).await;
@@ -178,7 +178,7 @@ impl Gateway {
             // Waiting callers would use up the budget. Their requests do not borrow from the body.
             drop((plain, admitted));
         }
-        let output = self.act(&caller, codec, request, invocation).await;
+        let output = self.act(&caller, codec, request, client).await;
         Ok((codec, output.map_err(refuse)?))
     }
 
@@ -248,10 +248,10 @@ impl Gateway {
         caller: &Caller,
         codec: Codec,
         request: anabranch_wire::Request,
-        invocation: Option<Invocation<'_>>,
+        client: Client<'_>,
     ) -> Result<operations::OperationOutput, ApiError> {
         let action = request.action();
-        match operations::dispatch(&self.services, caller, codec, request, invocation).await? {
+        match operations::dispatch(&self.services, caller, codec, request, client).await? {
             operations::OperationOutput::Body(bytes) if action == Action::GetRecords => {
                 let counted = self.services.responses.admit(bytes);
                 let counted = counted.ok_or_else(|| self.throttled("responses"))?;

@@ -6,18 +6,38 @@ use std::time::Duration;
 use anabranch_domain::access::Caller;
 use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;
+use http::HeaderMap;
+use http::header::USER_AGENT;
 use tokio::time::{Instant, sleep};
 
 use super::control_plane::{self, ControlPlaneOutcome};
 use super::{
-    channels, get_records, get_shard_iterator, put_record, put_records, receive_queue_records,
-    settle_queue_records, subscribe_to_shard,
+    channels, get_records, get_shard_iterator, put_record, put_records, put_records_of_kpl,
+    receive_queue_records, settle_queue_records, subscribe_to_shard,
 };
 use crate::access::{self, Access, Admitted, Authorized};
 use crate::fanout::EventStream;
 use crate::request::call_rates;
 use crate::routing::{Invocation, Sender};
 use crate::services::Services;
+
+/// What the headers of a request say about its client.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Client<'a> {
+    pub invocation: Option<Invocation<'a>>,
+    /// Whether it is the Kinesis Producer Library.
+    pub is_kpl: bool,
+}
+
+impl<'a> Client<'a> {
+    pub(crate) fn of(headers: &'a HeaderMap) -> Self {
+        let agent = headers.get(USER_AGENT).and_then(|it| it.to_str().ok());
+        Self {
+            invocation: Invocation::of(headers),
+            is_kpl: agent.is_some_and(|it| it.contains("KinesisProducerLibrary/")),
+        }
+    }
+}
 
 /// The output of an operation.
 pub enum OperationOutput {
@@ -43,11 +63,11 @@ pub async fn dispatch(
     caller: &Caller,
     codec: Codec,
     request: Request,
-    invocation: Option<Invocation<'_>>,
+    client: Client<'_>,
 ) -> Result<OperationOutput, ApiError> {
     let result = match admit(services, caller, &request) {
         Ok(admitted) => {
-            let result = execute(services, caller, codec, request, invocation).await;
+            let result = execute(services, caller, codec, request, client).await;
             admitted.finish(result).map(Authorized::into_output)
         }
         Err(error) => Err(error),
@@ -76,17 +96,23 @@ async fn execute(
     caller: &Caller,
     codec: Codec,
     request: Request,
-    invocation: Option<Invocation<'_>>,
+    client: Client<'_>,
 ) -> Result<OperationOutput, ApiError> {
     call_rates::admit(services, &request)?;
     if channels::concerns(&request) {
         let body = Box::pin(channels::execute(services, caller, codec, request)).await?;
         return Ok(OperationOutput::Body(body));
     }
-    let sender = invocation.map(|invocation| Sender { caller, invocation });
+    let sender = client
+        .invocation
+        .map(|invocation| Sender { caller, invocation });
     match request {
         Request::PutRecord(input) => {
             let output = put_record::execute(services, sender, input).await?;
+            Ok(OperationOutput::Body(encode(codec, &output)))
+        }
+        Request::PutRecords(input) if client.is_kpl => {
+            let output = Box::pin(put_records_of_kpl::execute(services, sender, input)).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
         Request::PutRecords(input) => {

@@ -35,6 +35,7 @@ mod list_tags_for_stream;
 mod merge_shards;
 mod put_record;
 mod put_records;
+mod put_records_of_kpl;
 mod put_resource_policy;
 mod receive_queue_records;
 mod register_stream_consumer;
@@ -54,5 +55,5 @@ mod update_stream_mode;
 mod update_stream_record_distribution_strategy;
 mod update_stream_warm_throughput;
 
-pub use dispatch::{OperationOutput, dispatch};
+pub use dispatch::{Client, OperationOutput, dispatch};
 pub(crate) use list_shards::stream_of_page_token;

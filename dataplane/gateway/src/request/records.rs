@@ -4,6 +4,7 @@ use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::sequence_number::SequenceNumberText;
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::ReadBatch;
+use anabranch_status::misrouted::PutEntry;
 use anabranch_store::entry::EntryError;
 use anabranch_wire::shapes::{ChildShard, HashKeyRange, Record};
 use anabranch_wire::{Blob, Text};
@@ -50,12 +51,28 @@ pub(crate) fn render(shard: &Shard, batch: &ReadBatch) -> Result<Rendered, Entry
                 Text::from_utf8(record.share(key.as_bytes())).expect("it was read as UTF-8")
             }),
             encryption_type: record.is_encrypted().then(put::kms),
+            is_misrouted: None,
         });
     }
     Ok(Rendered {
         records,
         counted_bytes: counted_bytes as u64,
     })
+}
+
+/// Tells a pipe which aggregates to skip. It cannot see their mark, because the API returns no explicit hash keys.
+pub(crate) fn show_misrouted(batch: &ReadBatch, rendered: &mut Rendered) {
+    let stored = batch.records().map_while(Result::ok);
+    for (stored, record) in stored.zip(&mut rendered.records) {
+        if stored.explicit_hash_key.is_some() {
+            let entry = PutEntry {
+                partition_key: stored.partition_key,
+                explicit_hash_key: stored.explicit_hash_key,
+                data: record.data.clone(),
+            };
+            record.is_misrouted = entry.is_marked().then_some(true);
+        }
+    }
 }
 
 /// `MillisBehindLatest`: the age of the last record in `batch`, or 0 for an empty batch at the tip. If more records may

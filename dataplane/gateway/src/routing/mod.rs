@@ -112,6 +112,7 @@ async fn attempt(
     };
     // A shard compares only its own tokens, so the new parts of an attempt can share one.
     let token = AppendToken::from_bits(services.entropy.random_u128());
+    tracker.mark_misrouted(stream);
     divide(stream, (call, token), &held, tracker, &mut parts);
     let put = Put {
         stream,

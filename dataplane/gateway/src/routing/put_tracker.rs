@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 
+use anabranch_domain::catalog::Stream;
 use anabranch_domain::{SequenceNumber, ShardId};
 use anabranch_shard_api::KeyedRecord;
+use anabranch_status::misrouted::{PutEntry, marked, needs_mark};
 use anabranch_store::entry::RecordKey;
+use anabranch_wire::Blob;
 
 /// The result for one record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +58,26 @@ impl PutTracker {
             predecessors,
             has_waiting: false,
             records,
+        }
+    }
+
+    /// Marks the pending aggregates that do not fit their shards in `stream`, and removes the marks of an earlier attempt.
+    pub(crate) fn mark_misrouted(&mut self, stream: &Stream) {
+        for place in &self.pending {
+            let KeyedRecord { hash_key, record } = &mut self.records[*place];
+            let key = *hash_key;
+            if !(record.explicit_hash_key).is_some_and(|it| it == key || it == marked(key)) {
+                continue;
+            }
+            let entry = PutEntry {
+                partition_key: record.partition_key.as_deref(),
+                explicit_hash_key: Some(key),
+                data: Blob(record.data.clone()),
+            };
+            let shard = stream.open_shards.shard_of(key);
+            let shard = shard.and_then(|id| stream.shards.get(&id));
+            let has_mark = shard.is_some_and(|shard| needs_mark(stream, shard, &entry));
+            record.explicit_hash_key = Some(if has_mark { marked(key) } else { key });
         }
     }
 

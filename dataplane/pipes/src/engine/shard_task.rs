@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{Position, ShardEvent};
+use anabranch_wire::Aggregate;
 use anabranch_wire::shapes::{ChildShard, Record};
 use futures_util::StreamExt as _;
 use tokio::time::{sleep, timeout};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::budget::{Held, Share, Use, memory};
 use super::expiry::Expiry;
+use super::intake::Decoded;
 use super::lane::ShardHandle;
 use super::route::{Route, share};
 use super::run::{Run, Stop};
@@ -132,6 +134,25 @@ impl ShardTask {
         }
     }
 
+    /// Adds the user records of `record` to `found`, and counts those that it skips.
+    fn take_in(&self, record: Record, found: &mut Vec<Decoded>) {
+        let skipped = &self.run.report.skipped;
+        if record.is_misrouted != Some(true) {
+            let unreadable = self.run.intake.split(&self.shard.id, record, found);
+            skipped.unreadable.add(unreadable);
+            return;
+        }
+        let members = Aggregate::parse(&record.data).map_or(1, |it| it.records().len());
+        skipped.misrouted.add(members as u64);
+        info!(
+            pipe = self.run.source.pipe,
+            shard = &*self.shard.id,
+            sequence_number = &*record.sequence_number,
+            members,
+            "aggregate skipped, because the KPL resends it after a split"
+        );
+    }
+
     /// `response` counts the records until they are decoded.
     async fn hand_over(
         &mut self,
@@ -154,8 +175,7 @@ impl ShardTask {
             }
             let (number, before) = (record.sequence_number.clone(), found.len());
             undecoded -= record_memory(&record);
-            let unreadable = self.run.intake.split(&self.shard.id, record, &mut found);
-            self.run.report.unreadable.add(unreadable);
+            self.take_in(record, &mut found);
             let added = found[before..].iter();
             bytes += added.map(|it| memory(&it.record)).sum::<usize>();
             let is_past_plan = (self.route.planned_end.as_ref()).is_some_and(|end| number >= *end);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anabranch_domain::Timestamp;
 use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::Change;
-use anabranch_gateway::{OperationOutput, dispatch};
+use anabranch_gateway::{Client, OperationOutput, dispatch};
 use anabranch_process::{Clock, Entropy};
 use anabranch_shard::StoreMetrics;
 use anabranch_store::{DiskMode, Family, FaultyStore, KeyRange, Order, Store, WriteSet};
@@ -258,7 +258,7 @@ impl Server {
         let services = &self.components.services;
         let caller = Caller::root(services.snapshot().account.id);
         let request = decode(action, Codec::Json, &input.to_string().into()).unwrap();
-        let answer = dispatch(services, &caller, Codec::Json, request, None);
+        let answer = dispatch(services, &caller, Codec::Json, request, Client::default());
         let answer = timeout(Duration::from_mins(1), answer)
             .await
             .expect("an answer");

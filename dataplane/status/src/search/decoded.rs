@@ -9,13 +9,13 @@ use bytes::Bytes;
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use memchr::memmem::Finder;
 
+use crate::misrouted::AGGREGATE_ENTRIES_MAX;
+
 /// Compressed data is searched up to this size.
 pub(super) const UNPACKED_BYTES_MAX: u64 = 32 << 20;
 /// Larger data is returned in part.
 const SHOWN_BYTES_MAX: usize = 64 << 10;
 const CHUNK_BYTES: usize = 64 << 10;
-/// An aggregate with more records and keys is searched as one record.
-const AGGREGATE_ENTRIES_MAX: usize = 200_000;
 
 /// The user records in a record: usually one.
 pub(super) enum Parts {

@@ -42,6 +42,8 @@ structure! {
         partition_key: Option<Text> = "PartitionKey": PARTITION_KEY,
         /// `NONE` or `KMS`.
         encryption_type: Option<Text> = "EncryptionType": ENCRYPTION_TYPE,
+        /// Not on AWS, and only for pipes: an aggregate whose members the KPL has sent again.
+        is_misrouted: Option<bool> = "AnabranchMisrouted": BOOLEAN_OBJECT,
     }
 }
 

@@ -233,6 +233,7 @@ export type SearchResult = {
   SearchedRecords: number;
   SearchedBytes: number;
   IncompleteRecords: number;
+  MisroutedRecords: number;
   RemainingRecords: number;
   ReachedAt: number | null;
   Cursor: string;

@@ -8,6 +8,8 @@ export type Progress = {
   searched: number;
   /** Records that expand too far to be searched to their ends. */
   incomplete: number;
+  /** Aggregated records that the KPL has sent again after a split. */
+  misrouted: number;
   remaining: number;
   reachedAt: number | null;
   cursor: string | null;
@@ -18,6 +20,7 @@ export const NOTHING: Progress = {
   records: [],
   searched: 0,
   incomplete: 0,
+  misrouted: 0,
   remaining: 0,
   reachedAt: null,
   cursor: null,
@@ -35,6 +38,7 @@ async function step(search: Search, before: Progress, cancel: AbortSignal): Prom
     records: [...before.records, ...result.Records],
     searched: before.searched + result.SearchedRecords,
     incomplete: before.incomplete + result.IncompleteRecords,
+    misrouted: before.misrouted + result.MisroutedRecords,
     remaining: result.RemainingRecords,
     reachedAt: result.ReachedAt ?? before.reachedAt,
     cursor: result.Cursor,

@@ -130,6 +130,7 @@ impl World {
             data,
             partition_key: Some(Text::from(key.to_string())),
             encryption_type: None,
+            is_misrouted: None,
         });
         self.changed.notify_waiters();
     }

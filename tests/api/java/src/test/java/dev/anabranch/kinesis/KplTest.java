@@ -77,19 +77,29 @@ class KplTest {
         }
     }
 
-    /** A pipe of streams.yaml copies the stream into three shards. A record can come twice if the KPL resends only a part of an aggregate. */
+    /**
+     * The KPL learns of the children while further aggregates for the parent are on their way. A pipe of streams.yaml copies the stream
+     * into three shards. The KCL gets a record twice if its first aggregate happens to fit a child, and so does the copy.
+     */
     @Test
     @EnabledIfEnvironmentVariable(named = "ANABRANCH_NIGHTLY", matches = ".+")
-    void everyRecordArrivesInACopyWithOtherShards() throws Exception {
-        KinesisProducer producer = new KinesisProducer(configuration());
-        try (KinesisClient kinesis = Node.sync(); Worker worker = Worker.polling("copy-of-kpl")) {
-            Set<String> put = putThroughASplit(kinesis, producer, "copied-kpl").keySet();
-            Eventually.holds("all user records have come", PATIENCE,
-                    () -> worker.records.stream().map(Worker.Seen::data).collect(Collectors.toSet()).equals(put));
-            assertEquals(List.of(), worker.failures);
+    void aCopyWithOtherShardsHasWhatTheKclReadsThroughABusySplit() throws Exception {
+        KinesisProducer producer = new KinesisProducer(configuration().setAggregationMaxCount(50).setCollectionMaxCount(1));
+        try (KinesisClient kinesis = Node.sync(); Worker source = Worker.polling("copied-kpl"); Worker copy = Worker.polling("copy-of-kpl")) {
+            Set<String> put = new HashSet<>(putRound(producer, "copied-kpl", 0, 200).keySet());
+            Node.splitIntoSixteen(kinesis, "copied-kpl");
+            put.addAll(putRound(producer, "copied-kpl", 1, RECORDS).keySet());
+            Eventually.holds("the KCL has all user records", PATIENCE, () -> counts(source).keySet().equals(put));
+            Eventually.holds("the copy has each as often", PATIENCE, () -> counts(copy).equals(counts(source)));
+            assertEquals(List.of(), source.failures);
+            assertEquals(List.of(), copy.failures);
         } finally {
             producer.destroy();
         }
+    }
+
+    private static Map<String, Long> counts(Worker worker) {
+        return worker.records.stream().collect(Collectors.groupingBy(Worker.Seen::data, Collectors.counting()));
     }
 
     /** Returns the shard of each record, by its data. */
@@ -99,14 +109,20 @@ class KplTest {
             if (round == 2) {
                 Node.splitIntoSixteen(kinesis, stream);
             }
-            Map<String, Future<UserRecordResult>> puts = new HashMap<>();
-            for (int key = 0; key < 200; key++) {
-                String data = key + " " + round;
-                puts.put(data, producer.addUserRecord(stream, "key-" + key, ByteBuffer.wrap(data.getBytes(StandardCharsets.UTF_8))));
-            }
-            for (var put : puts.entrySet()) {
-                shards.put(put.getKey(), put.getValue().get(60, TimeUnit.SECONDS).getShardId());
-            }
+            shards.putAll(putRound(producer, stream, round, 200));
+        }
+        return shards;
+    }
+
+    private static Map<String, String> putRound(KinesisProducer producer, String stream, int round, int keys) throws Exception {
+        Map<String, Future<UserRecordResult>> puts = new HashMap<>();
+        for (int key = 0; key < keys; key++) {
+            String data = key + " " + round;
+            puts.put(data, producer.addUserRecord(stream, "key-" + key, ByteBuffer.wrap(data.getBytes(StandardCharsets.UTF_8))));
+        }
+        Map<String, String> shards = new HashMap<>();
+        for (var put : puts.entrySet()) {
+            shards.put(put.getKey(), put.getValue().get(60, TimeUnit.SECONDS).getShardId());
         }
         return shards;
     }

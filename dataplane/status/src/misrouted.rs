@@ -1,0 +1,105 @@
+//! Recognises the aggregates that the Kinesis Producer Library (KPL) has packed for a shard that was split meanwhile. Pure.
+//!
+//! Such an aggregate lands in one child with members of the others. The KCL discards it (`AggregatorUtil.java`), and the KPL sends
+//! its members again (`retrier.cc`). Other producers resend nothing, so only an aggregate with every sign of the KPL counts.
+//!
+//! The gateway decides at the put, and stores a mark in the explicit hash key, which the Kinesis API never returns. Readers go by
+//! the mark alone. So they agree at any time, and skip nothing that an earlier release has stored.
+
+use anabranch_domain::HashKey;
+use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_wire::{Aggregate, Blob};
+
+/// The KPL gives it to all aggregates (`kinesis_record.cc`).
+const PARTITION_KEY: &str = "a";
+/// An aggregate with more records and keys is not taken apart.
+pub(crate) const AGGREGATE_ENTRIES_MAX: usize = 200_000;
+
+/// The lower half of the explicit hash key of a marked record. This is a stored format.
+const MARK: u64 = u64::from_be_bytes(*b"misroute");
+
+/// A record with its keys.
+#[derive(Clone, Debug)]
+pub struct PutEntry<'a> {
+    pub partition_key: Option<&'a str>,
+    pub explicit_hash_key: Option<HashKey>,
+    pub data: Blob,
+}
+
+impl PutEntry<'_> {
+    /// Whether readers skip this stored record.
+    pub fn is_marked(&self) -> bool {
+        self.partition_key == Some(PARTITION_KEY)
+            && (self.explicit_hash_key).is_some_and(|key| key == marked(key))
+            && Aggregate::has_magic(self.data.as_ref())
+    }
+}
+
+/// The explicit hash key of a record that readers skip. It stays near `key`, for the load of the shard.
+pub fn marked(key: HashKey) -> HashKey {
+    HashKey::new((key.value() & !u128::from(u64::MAX)) | u128::from(MARK))
+}
+
+/// Whether `entry` is stored in `shard` with the mark.
+pub fn needs_mark(stream: &Stream, shard: &Shard, entry: &PutEntry<'_>) -> bool {
+    // Other libraries give an aggregate the keys of its first member, which may be that of the KPL by chance.
+    let has_own_key = |it: Aggregate| it.partition_keys().next() != Some(entry.partition_key);
+    is_misrouted(stream, shard, entry) && Aggregate::parse(&entry.data).is_some_and(has_own_key)
+}
+
+/// Whether `entry`, which goes to `shard`, is an aggregate that the KPL has packed for an ancestor, and does not fit `shard`.
+pub fn is_misrouted(stream: &Stream, shard: &Shard, entry: &PutEntry<'_>) -> bool {
+    let has_parent = || shard.parents().any(|it| stream.shards.contains_key(&it));
+    if entry.partition_key != Some(PARTITION_KEY) || !has_parent() {
+        return false;
+    }
+    let routed_by = entry.explicit_hash_key;
+    let routed_by = routed_by.filter(|key| shard.range.contains(*key));
+    let Some(span) = routed_by.and_then(|key| Span::of(&entry.data, key)) else {
+        return false;
+    };
+    let mut earlier = stream.shards.values().filter(|it| it.id < shard.id);
+    !span.fits(shard) && earlier.any(|it| span.fits(it))
+}
+
+/// The lowest and the highest hash key in an aggregate.
+struct Span {
+    low: HashKey,
+    high: HashKey,
+}
+
+impl Span {
+    /// `None` unless `data` is an aggregate whose first member has the hash key `first`, by which the KPL routes it.
+    fn of(data: &Blob, first: HashKey) -> Option<Self> {
+        if Aggregate::has_more_entries(data.as_ref(), AGGREGATE_ENTRIES_MAX) {
+            return None;
+        }
+        let aggregate = Aggregate::parse(data)?;
+        let mut keys = aggregate.hash_keys().map(|key| key.map(HashKey::new));
+        keys.next()?.filter(|key| *key == first)?;
+        let mut span = Self {
+            low: first,
+            high: first,
+        };
+        for key in keys {
+            span.low = span.low.min(key?);
+            span.high = span.high.max(key?);
+        }
+        Some(span)
+    }
+
+    fn fits(&self, shard: &Shard) -> bool {
+        shard.range.contains(self.low) && shard.range.contains(self.high)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mark_has_golden_bytes() {
+        let expected = 0xffff_ffff_ffff_ffff_6d69_7372_6f75_7465;
+        assert_eq!(marked(HashKey::new(u128::MAX)).value(), expected);
+    }
+}

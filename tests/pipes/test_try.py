@@ -14,7 +14,7 @@ import pytest
 from harness.server import Server, binary
 
 
-def run(server: Server, tmp_path: Path, stream: str, target: str) -> subprocess.CompletedProcess[str]:
+def run(server: Server, tmp_path: Path, stream: str, target: str, more: str = "") -> subprocess.CompletedProcess[str]:
     file = tmp_path / "pipe.yaml"
     file.write_text(f"""
 apiVersion: anabranch.dev/v1alpha1
@@ -26,6 +26,8 @@ apiVersion: v1
 kind: Secret
 metadata: {{name: keys}}
 stringData: {{AWS_ACCESS_KEY_ID: access, AWS_SECRET_ACCESS_KEY: secret}}
+---
+{more}
 """)
     command = [binary(), "pipe", "try", "--file", str(file), "--records", "3", "--endpoint-url", server.endpoint]
     return subprocess.run(command, capture_output=True, text=True, timeout=60)
@@ -73,3 +75,22 @@ def test_unreadable_inferred_columns_are_not_taken_for_none(server, kinesis, mak
         target = f"{{s3: {{bucket: b, format: Parquet, endpoint: '{bucket.url}', credentials: keys}}}}"
         tried = run(SimpleNamespace(endpoint=proxy.url), tmp_path, stream, target)
     assert (tried.returncode, message in tried.stderr) == (code, True), tried.stderr
+
+
+@pytest.mark.parametrize("missing", ["target", "dead letters", "bucket"])
+def test_a_missing_destination_is_named(server, make_stream, tmp_path, missing):
+    no_bucket = (404, {"content-type": "application/xml"}, "<Error><Code>NoSuchBucket</Code><Message>archve</Message></Error>")
+    with contextlib.closing(StandIn(lambda _: no_bucket)) as store:
+        targets = {
+            "target": "{stream: {name: archve}}",
+            "dead letters": f"{{stream: {{name: {make_stream()}}}}}, retry: {{attempts: 1}}, onFailure: {{stream: archve}}",
+            "bucket": f"{{s3: {{bucket: archve, endpoint: '{store.url}', credentials: keys}}}}",
+        }
+        tried = run(server, tmp_path, make_stream(), targets[missing])
+    assert (tried.returncode, "archve" in tried.stderr) == (1, True), tried.stderr
+
+
+def test_a_stream_of_the_same_file_need_not_exist_yet(server, make_stream, tmp_path):
+    declared = "{apiVersion: anabranch.dev/v1alpha1, kind: DataStream, metadata: {name: later}, spec: {shards: 1}}"
+    tried = run(server, tmp_path, make_stream(), "{stream: {name: later}}", declared)
+    assert (tried.returncode, "later does not exist yet" in tried.stderr) == (0, True), tried.stderr

@@ -9,6 +9,7 @@ use anabranch_crds::{DesiredPipe, Secrets, pipe_loops};
 use crate::connection::Connector;
 use crate::environment::Environment;
 use crate::filter::Filter;
+use crate::targets::DeliveryError;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConfiguredPipe {
@@ -69,6 +70,21 @@ impl ConfiguredPipe {
 
     pub(crate) fn connector<'a>(&'a self, environment: &'a Environment) -> Connector<'a> {
         Connector::new(&self.secrets, &environment.connections)
+    }
+
+    /// Fails if a bucket of the pipe is missing, or its store does not know the keys.
+    pub(crate) async fn check_buckets(
+        &self,
+        environment: &Environment,
+    ) -> Result<(), DeliveryError> {
+        let files = match &self.pipe.target {
+            Target::S3(it) => Some(&it.location),
+            _ => None,
+        };
+        for location in files.into_iter().chain(&self.pipe.failure_bucket) {
+            self.connector(environment).check_bucket(location).await?;
+        }
+        Ok(())
     }
 
     /// The member of `to` in the manifest.

@@ -10,6 +10,7 @@ use anabranch_client::{
     Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards, select_shards,
     stream_summary,
 };
+use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_wire::Text;
 use anabranch_wire::shapes::Record;
 use async_trait::async_trait;
@@ -28,6 +29,8 @@ use crate::targets::{self, DeliveryError, ShardStates, Target, Transform, Transf
 const FUNCTION_START_TIMEOUT: Duration = Duration::from_mins(15);
 /// The pause before a function that does not run yet is called again.
 const BACKOFF: Duration = Duration::from_millis(500);
+/// How long the stores of the buckets may take to answer.
+const BUCKETS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a pipe would do with one record.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,13 +58,15 @@ pub enum Preview {
     Refused(String),
 }
 
-/// Passes up to `count` records to `show`. Returns a warning, if there is one. The error says why the pipe could not run.
+/// Passes up to `count` records to `show`. Returns warnings. The error says why the pipe could not run.
+/// `declared_streams` are applied together with the pipe, so they need not exist yet.
 pub async fn preview(
     configured: &ConfiguredPipe,
     environment: &Arc<Environment>,
+    declared_streams: &[String],
     count: usize,
     mut show: impl FnMut(PreviewedRecord),
-) -> Result<Option<&'static str>, String> {
+) -> Result<Vec<String>, String> {
     if let Some(problem) = &configured.problem {
         return Err(problem.clone());
     }
@@ -74,6 +79,7 @@ pub async fn preview(
     });
     let target = targets::open(configured, environment, states.clone()).await;
     let target = target.map_err(|error| error.to_string())?;
+    let mut warnings = check_destinations(configured, environment, declared_streams).await?;
     let preview = PipePreview {
         intake: Intake::new(pipe, target.capabilities().unit)?,
         target,
@@ -118,7 +124,46 @@ pub async fn preview(
         }
     }
     let warning = "a pipe that has run keeps its inferred columns, which were not checked: that needs anabranch:ListPipeState";
-    Ok(states.is_denied.load(Relaxed).then_some(warning))
+    warnings.extend(states.is_denied.load(Relaxed).then(|| warning.to_owned()));
+    Ok(warnings)
+}
+
+/// Fails if the pipe would write to a bucket, or to a stream of this server, that does not exist. Returns warnings.
+async fn check_destinations(
+    configured: &ConfiguredPipe,
+    environment: &Environment,
+    declared_streams: &[String],
+) -> Result<Vec<String>, String> {
+    let target = match &configured.pipe.target {
+        Spec::Stream(stream) if stream.endpoint.is_none() => Some(&stream.name),
+        _ => None,
+    };
+    let mut warnings = Vec::new();
+    for name in target.into_iter().chain(&configured.pipe.failure_stream) {
+        let Err(error) = stream_summary(&environment.kinesis, name).await else {
+            continue;
+        };
+        match error.kind() {
+            Some("AccessDeniedException") => warnings.push(format!(
+                "the stream {name} was not checked: that needs kinesis:DescribeStreamSummary"
+            )),
+            Some("ResourceNotFoundException") if declared_streams.contains(name) => {
+                warnings.push(format!("the stream {name} does not exist yet"));
+            }
+            Some("ResourceNotFoundException") => {
+                return Err(format!("the stream {name} does not exist: create it"));
+            }
+            _ => return Err(error.to_string()),
+        }
+    }
+    match timeout(BUCKETS_TIMEOUT, configured.check_buckets(environment)).await {
+        Ok(Ok(())) => Ok(warnings),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err(format!(
+            "no response from a bucket within {} s",
+            BUCKETS_TIMEOUT.as_secs()
+        )),
+    }
 }
 
 /// The state of a pipe that does not run.

@@ -122,8 +122,8 @@ enum PipeCommand {
     Get(catalog::GetArgs),
     /// Dry run: show what a pipe would do with the first records
     ///
-    /// Checks the filter and each record. A function that transforms records is called. Nothing is written, so success does
-    /// not prove that the target or the destination in `onFailure` exists.
+    /// Checks the filter and each record, and that the pipe's buckets and its streams on this server exist. A function that
+    /// transforms records is called. Nothing is written, so success does not prove that the target accepts the records.
     Try(TryArgs),
     /// Pause a pipe. It keeps its position
     Pause(ControlArgs),
@@ -260,7 +260,13 @@ async fn environment(
 }
 
 async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
-    let Manifests { pipes, secrets, .. } = read(&args.file)?;
+    let Manifests {
+        pipes,
+        secrets,
+        streams,
+        ..
+    } = read(&args.file)?;
+    let streams: Vec<_> = streams.into_iter().map(|it| it.stream_name).collect();
     let environment = Arc::new(environment(&pipes, &args.client, args.runtime_api).await?);
     let mut is_refused = false;
     for pipe in ConfiguredPipe::all(&pipes, &secrets) {
@@ -284,8 +290,8 @@ async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
             // The output may be closed.
             let _ = print_line(&format!("{shard} {number} {data}\n    {result}"));
         };
-        let previewed = preview(&pipe, &environment, args.records, show).await;
-        if let Some(warning) = previewed.map_err(|error| anyhow::anyhow!("{name}: {error}"))? {
+        let previewed = preview(&pipe, &environment, &streams, args.records, show).await;
+        for warning in previewed.map_err(|error| anyhow::anyhow!("{name}: {error}"))? {
             print_message(&format!("warning: {name}: {warning}"));
         }
     }

@@ -8,7 +8,6 @@ use anabranch_client::{
     CallError, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart, list_shards,
     stream_summary, timestamp,
 };
-use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::SequenceNumber;
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
@@ -193,13 +192,6 @@ impl Services for RealServices {
     }
 
     async fn check_buckets(&self, configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
-        let files = match &configured.pipe.target {
-            Spec::S3(it) => Some(&it.location),
-            _ => None,
-        };
-        for location in files.into_iter().chain(&configured.pipe.failure_bucket) {
-            configured.connector(&self.0).check_bucket(location).await?;
-        }
-        Ok(())
+        configured.check_buckets(&self.0).await
     }
 }

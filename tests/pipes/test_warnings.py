@@ -7,6 +7,7 @@ from pipes.stand_ins import StandIn, manifests, put
 from pipes.test_catalog import apply, create
 from pipes.test_control import anabranch
 from pipes.test_formats import listed
+from pipes.workers import call
 
 import pytest
 
@@ -33,3 +34,16 @@ def test_the_batch_window_is_a_metric_for_the_alert_on_lag():
         create(server, "orders", "copies")
         apply(server, manifests({"orders": {"batch": {"window": "120s"}, "to": {"stream": {"name": "copies"}}}}))
         eventually(lambda: 'anabranch_pipe_batch_window_seconds{pipe="orders"} 120\n' in server.metrics(), what="the metric")
+
+
+def test_the_console_gets_the_batch_window_with_each_lag():
+    with Server() as server:
+        create(server, "orders", "copies")
+        apply(server, manifests({"orders": {"batch": {"window": "120s"}, "to": {"stream": {"name": "copies"}}}}))
+
+        def windows() -> list[int | None]:
+            details = call(server, "DescribeStreamStatus", StreamName="orders")
+            readers = [*call(server, "ListConsumers")["Consumers"], *details["Consumers"], details["WorstConsumer"]]
+            return [it and it.get("BatchWindowSeconds") for it in readers]
+
+        eventually(lambda: windows() == [120] * 3, what="the window of the pipe")

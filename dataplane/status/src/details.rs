@@ -27,8 +27,8 @@ pub async fn describe_stream(
         tokio::join!(histories, sources.server_problems(&readers), queues);
     let shards = shards(sources, stream, &histories);
     let lags: Vec<_> = readers.lags.iter().collect();
-    let mut consumers = consumers(&lags);
     let pipes = readers.pipes.to_vec();
+    let mut consumers = consumers(&lags, &pipes);
     forget_stopped_workers(&mut consumers, &pipes);
     let queues: Vec<_> = queues.iter().collect();
     let of_stream = StreamReaders {

@@ -441,6 +441,7 @@ mod tests {
                 seconds,
             }),
             shards: Vec::new(),
+            batch_window_seconds: 0,
         }
     }
 

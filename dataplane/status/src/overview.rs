@@ -55,7 +55,7 @@ pub async fn list_streams(
         let status = async move {
             let name = stream.name.as_str();
             let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
-            let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice));
+            let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice), &pipes);
             let shards = shards(sources, stream, histories);
             let of_stream = StreamReaders {
                 consumers: &consumers,
@@ -213,6 +213,7 @@ pub(crate) async fn status(
         worst_consumer: worst.map(|(consumer, lag)| WorstConsumer {
             consumer_name: consumer.consumer_name.clone(),
             lag,
+            batch_window_seconds: consumer.batch_window_seconds,
         }),
         has_unknown_lag,
         health,
@@ -237,7 +238,9 @@ pub fn consider_possible_consumers(status: &mut StreamStatus, lags: &[ConsumerLa
 }
 
 /// The consumers with these lags, the slowest first.
-pub fn consumers(lags: &[&ConsumerLag]) -> Vec<Consumer> {
+pub fn consumers(lags: &[&ConsumerLag], pipes: &[Pipe]) -> Vec<Consumer> {
+    let windows = pipes.iter().map(|it| (&it.pipe_name, it.batch_window));
+    let windows: HashMap<_, _> = windows.collect();
     let consumers = lags.iter().map(|lag| Consumer {
         consumer_name: lag.consumer.clone(),
         kind: match lag.kind {
@@ -248,6 +251,10 @@ pub fn consumers(lags: &[&ConsumerLag]) -> Vec<Consumer> {
         stream_name: lag.stream.as_ref().map(|name| name.as_str().to_owned()),
         lag: lag.total().map(shape),
         shards: lag.shards.iter().map(shard).collect(),
+        batch_window_seconds: match windows.get(&lag.consumer) {
+            Some(window) if lag.kind == Kind::Pipe => window.as_secs(),
+            _ => 0,
+        },
     });
     let mut consumers: Vec<_> = consumers.collect();
     consumers.sort_by_cached_key(|it| {

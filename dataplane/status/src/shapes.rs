@@ -148,6 +148,9 @@ impl Backlog {
 pub struct WorstConsumer {
     pub consumer_name: String,
     pub lag: Lag,
+    /// See [`Consumer::batch_window_seconds`].
+    #[serde(default)]
+    pub batch_window_seconds: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -238,6 +241,9 @@ pub struct Consumer {
     /// `None` if it is unknown in one of the shards.
     pub lag: Option<Lag>,
     pub shards: Vec<ConsumerShard>,
+    /// The part of the lag that is normal, because a pipe waits so long to fill a batch.
+    #[serde(default)]
+    pub batch_window_seconds: u64,
 }
 
 impl Consumer {

@@ -1,12 +1,12 @@
 //! `ListConsumers`: how far each consumer is behind. An operation of Anabranch.
 
-use anabranch_consumers::{ConsumerLag, measure};
+use anabranch_consumers::{ConsumerLag, Kind, measure};
 use anabranch_shard_api::StateError;
 use anabranch_status::shapes::ConsumerList;
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
 
-use super::find_stream;
+use super::{find_stream, pipes};
 use crate::access::Access;
 use crate::services::Services;
 
@@ -41,8 +41,15 @@ pub(super) async fn list(
         None => input.stream_name.is_none() && access.is_unlimited(),
     };
     let visible: Vec<&ConsumerLag> = lags.iter().filter(is_visible).collect();
+    let pipes = if visible.iter().any(|it| it.kind == Kind::Pipe) {
+        // The lags are of use without their batch windows too.
+        let pipes = pipes::all(services, access, &lags).await;
+        pipes.unwrap_or_default()
+    } else {
+        Vec::new()
+    };
     Ok(ConsumerList {
-        consumers: anabranch_status::consumers(&visible),
+        consumers: anabranch_status::consumers(&visible, &pipes),
     })
 }
 

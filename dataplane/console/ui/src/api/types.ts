@@ -71,7 +71,7 @@ export type StreamStatus = Rates & {
   Mode: 'PROVISIONED' | 'ON_DEMAND';
   OpenShards: number;
   Curve: Curve | null;
-  WorstConsumer: { ConsumerName: string; Lag: Lag } | null;
+  WorstConsumer: { ConsumerName: string; Lag: Lag; BatchWindowSeconds: number } | null;
   HasUnknownLag: boolean;
   Health: { Level: Level; Text: string; IsShared: boolean };
   Queues: Queue[];
@@ -83,6 +83,7 @@ export type Consumer = {
   StreamName: string | null;
   Lag: Lag | null;
   Shards: { ShardId: string; Owner: string | null; Lag: Lag | null }[];
+  BatchWindowSeconds: number;
 };
 
 export type Blocked = { ShardId: string; SequenceNumber: string };

@@ -4,7 +4,11 @@ import type { Consumer, Lag } from '../api/types';
 import { duration, plural } from '../format';
 
 /** The alert AnabranchConsumerLag has the same limit. */
-export const SLOW_SECONDS = 300;
+const SLOW_SECONDS = 300;
+
+/** Whether `lag` is too large for `reader`. The time in which a pipe fills a batch does not count. */
+export const isBehind = (lag: Lag, reader: Pick<Consumer, 'BatchWindowSeconds'>): boolean =>
+  lag.Seconds >= SLOW_SECONDS + reader.BatchWindowSeconds;
 
 /** The lag in the shards in which it is known. */
 export const lowerBound = (shards: Consumer['Shards']): Lag => ({

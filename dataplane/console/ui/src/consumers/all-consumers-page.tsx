@@ -5,7 +5,7 @@ import { usePolled } from '../api/poll';
 import type { Consumer } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
-import { LagText, SLOW_SECONDS, lowerBound } from '../components/lag';
+import { LagText, isBehind, lowerBound } from '../components/lag';
 import { LevelMark } from '../components/level';
 import { useVisibleRows } from '../components/visible-rows';
 import { plural } from '../format';
@@ -61,7 +61,7 @@ function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
 function Row({ consumer }: { consumer: Consumer }) {
   const { ConsumerName: name, StreamName: stream } = consumer;
   const owners = [...new Set(consumer.Shards.flatMap((shard) => shard.Owner ?? []))];
-  const isSlow = lowerBound(consumer.Shards).Seconds >= SLOW_SECONDS;
+  const isSlow = isBehind(lowerBound(consumer.Shards), consumer);
   return (
     <tr>
       <th scope="row">

@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { call } from '../api/client';
 import type { Consumer } from '../api/types';
-import { SLOW_SECONDS, lowerBound } from '../components/lag';
+import { isBehind, lowerBound } from '../components/lag';
 import { plural } from '../format';
 import { MoveDialog } from './move-dialog';
 import { ReaderCard } from './reader-card';
@@ -19,7 +19,7 @@ type Props = { stream: string; consumer: Consumer; mayMove: boolean };
 export function ConsumerCard({ stream, consumer, mayMove }: Props) {
   const { ConsumerName: name, Shards: shards, Lag: lag, Kind: kind } = consumer;
   const workers = new Set(shards.flatMap((shard) => shard.Owner ?? [])).size;
-  const isSlow = lowerBound(shards).Seconds >= SLOW_SECONDS;
+  const isSlow = isBehind(lowerBound(shards), consumer);
   return (
     <ReaderCard
       name={name}

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import type { StreamDetails } from '../api/types';
 import { CurveLine } from '../components/curve';
-import { SLOW_SECONDS } from '../components/lag';
+import { isBehind } from '../components/lag';
 import { Ago } from '../components/time';
 import { bytesPerSecond, count, duration, percent, plural, recordsPerSecond, shortShardId } from '../format';
 import { to } from '../router';
@@ -25,11 +25,12 @@ function Figure({ title, value, children }: { title: string; value: ComponentChi
 }
 
 function WorstLag({ stream }: { stream: StreamDetails }) {
-  const lag = stream.WorstConsumer?.Lag;
-  if (!lag) return <>{stream.HasUnknownLag || !stream.Allowed.includes('ListStreamConsumers') ? 'unknown' : 'none'}</>;
+  const worst = stream.WorstConsumer;
+  if (!worst) return <>{stream.HasUnknownLag || !stream.Allowed.includes('ListStreamConsumers') ? 'unknown' : 'none'}</>;
+  const lag = worst.Lag;
   if (lag.Records === 0) return <>up to date</>;
   const behind = lag.Seconds < 1 ? plural(lag.Records, 'record') : duration(lag.Seconds);
-  return <span class={lag.Seconds >= SLOW_SECONDS ? 'text-Error' : ''}>{behind} behind</span>;
+  return <span class={isBehind(lag, worst) ? 'text-Error' : ''}>{behind} behind</span>;
 }
 
 export function Figures({ stream }: { stream: StreamDetails }) {

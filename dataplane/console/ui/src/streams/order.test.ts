@@ -13,7 +13,7 @@ const stream = (StreamName: string, Level: Level, IncomingBytes: number, seconds
   IncomingRecords: 0,
   OutgoingBytes: 0,
   ThrottledRecords: 0,
-  WorstConsumer: seconds === null ? null : { ConsumerName: 'c', Lag: { Records: 1, Seconds: seconds } },
+  WorstConsumer: seconds === null ? null : { ConsumerName: 'c', Lag: { Records: 1, Seconds: seconds }, BatchWindowSeconds: 0 },
   HasUnknownLag: false,
   Queues: [],
   Health: { Level, Text: '', IsShared: false },

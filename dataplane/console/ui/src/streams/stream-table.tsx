@@ -1,6 +1,6 @@
 import type { StreamStatus } from '../api/types';
 import { CurveLine } from '../components/curve';
-import { SLOW_SECONDS } from '../components/lag';
+import { isBehind } from '../components/lag';
 import { LevelMark } from '../components/level';
 import { useVisibleRows } from '../components/visible-rows';
 import { bytesPerSecond, count, duration, shorten } from '../format';
@@ -72,7 +72,7 @@ function Row({ stream, place }: { stream: StreamStatus; place: number }) {
         {!worst && stream.HasUnknownLag && <span class="muted">unknown</span>}
         {worst && (
           <div>
-            <span class={worst.Lag.Seconds >= SLOW_SECONDS ? 'text-Error' : 'muted'}>{duration(worst.Lag.Seconds)}</span>
+            <span class={isBehind(worst.Lag, worst) ? 'text-Error' : 'muted'}>{duration(worst.Lag.Seconds)}</span>
             <a href={`${to('streams', stream.StreamName, 'consumers')}#${encodeURIComponent(worst.ConsumerName)}`}>
               {worst.ConsumerName}
             </a>

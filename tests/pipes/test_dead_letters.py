@@ -94,3 +94,13 @@ def test_a_function_never_gets_a_record_beyond_its_maximum_age(kinesis, make_str
     function = start_function(HANDLER, start_pipe(manifests({stream: spec})).runtime_api)
     eventually(lambda: function.seen() == ["k new"], what="the new record alone")
     assert reasons(kinesis, failures) == ["the record is older than retry.maxAge"]
+
+
+def test_with_only_a_maximum_age_a_repaired_target_loses_no_record(kinesis, server, make_stream, start_pipe, postgres):
+    stream = make_stream()
+    postgres.query("CREATE TABLE repaired (id int CONSTRAINT wrong CHECK (id < 0))")
+    put(kinesis, stream, *({"id": it} for it in range(20)))
+    start_pipe(manifests({stream: {"to": to_table(postgres, "repaired"), "retry": {"maxAge": "1h"}}}))
+    until_blocked(server, stream, "wrong")
+    postgres.query("ALTER TABLE repaired DROP CONSTRAINT wrong")
+    eventually(lambda: postgres.query("SELECT id FROM repaired ORDER BY id") == [(it,) for it in range(20)], what="all rows")

@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::{error, warn};
 
-pub(crate) use self::entry::HealthEntry;
 use self::fill::Fill;
 use self::last_error::LastError;
 use self::rejected::RecentRejections;

@@ -11,8 +11,8 @@ use anabranch_consumers::PIPE_POSITIONS;
 pub(crate) use anabranch_wire::pipe_state::{COLUMNS, REPLAYED, REPLAYS};
 use anabranch_wire::pipe_state::{
     FILES, HEALTH, IDENTITIES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED,
-    PipeEntries, PipeLease, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput,
-    WritePipeStateOutput,
+    PipeEntries, PipeLease, SHARES, SKIPPED, StoredPipeHealth, WINDOWS, WORKERS,
+    WritePipeStateInput, WritePipeStateOutput,
 };
 use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::{Unreadable, decode};
@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 
 use crate::assignment::Workers;
 use crate::replay::history::{self, History};
-use crate::report::HealthEntry;
 use crate::spread::Layout;
 use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition};
 use crate::targets::{DOCUMENTS, VERSIONS};
@@ -119,7 +118,7 @@ pub(crate) struct Takeover<'a> {
     pub lease: &'a PipeLease,
     pub layout: Option<Layout>,
     pub uid: Option<&'a str>,
-    pub health: HealthEntry,
+    pub health: StoredPipeHealth,
 }
 
 /// Why it is not known how far a pipe is.

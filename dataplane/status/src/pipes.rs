@@ -9,7 +9,6 @@ use anabranch_wire::pipe_state::{
     HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
-use serde::Deserialize;
 
 use crate::overview::shape;
 use crate::shapes::{Consumer, ConsumerKind, Level, Pipe};
@@ -21,31 +20,19 @@ const LATE_AFTER: Duration = Duration::from_secs(5);
 /// The state of a pipe whose lease no running worker has.
 const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 
-/// The members of a health entry that the workers of earlier releases do not write.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Details {
-    /// The records that the pipe has lately dead-lettered or discarded.
-    rejected_records: u64,
-    has_dead_letters: bool,
-    batch_window_seconds: u64,
-}
-
-impl Details {
-    /// What has happened to the rejected records, if there are any.
-    fn rejections(&self) -> Option<String> {
-        let records = match self.rejected_records {
-            0 => return None,
-            1 => "1 record was".to_owned(),
-            count => format!("{count} records were"),
-        };
-        let fate = if self.has_dead_letters {
-            "dead-lettered"
-        } else {
-            "discarded"
-        };
-        Some(format!("{records} recently {fate}"))
-    }
+/// What has happened to the rejected records, if there are any.
+fn rejections(health: &StoredPipeHealth) -> Option<String> {
+    let records = match health.rejected_records {
+        0 => return None,
+        1 => "1 record was".to_owned(),
+        count => format!("{count} records were"),
+    };
+    let fate = if health.has_dead_letters {
+        "dead-lettered"
+    } else {
+        "discarded"
+    };
+    Some(format!("{records} recently {fate}"))
 }
 
 /// The pipes in `entries`, which has those with the prefixes `health/`, `lease/`, `paused/` and `worker/`.
@@ -63,7 +50,6 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
     });
     let pipes = stored.map(|(name, key, value)| {
         let health = decode(key, value).unwrap_or_else(|error| unreadable(&error));
-        let details: Details = decode(key, value).unwrap_or_default();
         let key = format!("{LEASES}{name}");
         let lease = entries
             .get(&key)
@@ -88,7 +74,7 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             (Ok(_), Some(silence)) => reported(&health, *silence),
             (Ok(_), None) => (Level::Warning, NO_WORKER.to_owned()),
         };
-        let rejections = details.rejections().filter(|_| level == Level::Ok);
+        let rejections = rejections(&health).filter(|_| level == Level::Ok);
         let (level, state) = match &rejections {
             Some(rejections) => (Level::Warning, format!("{state}, but {rejections}")),
             None => (level, state),
@@ -107,7 +93,7 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             blocked: health.blocked,
             unmapped: health.unmapped,
             has_only_rejections: rejections.is_some(),
-            batch_window: Duration::from_secs(details.batch_window_seconds),
+            batch_window: Duration::from_secs(health.batch_window_seconds),
         }
     });
     pipes.collect()
@@ -149,16 +135,8 @@ pub(crate) fn forget_stopped_workers(consumers: &mut [Consumer], pipes: &[Pipe])
 /// Stands in for a health entry of another release, so that its pipe stays in the list.
 fn unreadable(error: &Unreadable) -> StoredPipeHealth {
     StoredPipeHealth {
-        stream: String::new(),
-        target: String::new(),
-        is_ready: false,
-        is_starting: false,
         state: error.to_string(),
-        rate: None,
-        last_error: None,
-        blocked: None,
-        unmapped: None,
-        starts: None,
+        ..StoredPipeHealth::default()
     }
 }
 

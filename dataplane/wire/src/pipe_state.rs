@@ -102,7 +102,7 @@ pub struct PipeLease {
 }
 
 /// What a pipe does, as its worker last stored it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredPipeHealth {
     pub stream: String,
@@ -126,6 +126,19 @@ pub struct StoredPipeHealth {
     /// Only for the pipe of a channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub starts: Option<PipeStarts>,
+    /// The records that all workers of the pipe have lately dead-lettered or discarded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rejected_records: u64,
+    /// Whether the pipe has a destination for them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_dead_letters: bool,
+    /// How long a record may wait for its batch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub batch_window_seconds: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// How the starts of a pipe have ended, by the revisions of its spec. It outlasts the worker.

@@ -1,41 +1,25 @@
 //! The entry `health/PIPE`, which the owner of a pipe stores for the status.
 
 use anabranch_wire::pipe_state::StoredPipeHealth;
-use serde::Serialize;
 
 use super::{PipePhase, PipeReport};
 use crate::configured::ConfiguredPipe;
 
-/// Only the status reads the further members, as its `Details`.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct HealthEntry {
-    #[serde(flatten)]
-    health: StoredPipeHealth,
-    /// The records that all workers of the pipe have lately dead-lettered or discarded.
-    rejected_records: u64,
-    /// Whether the pipe has a destination for them.
-    has_dead_letters: bool,
-    batch_window_seconds: u64,
-}
-
 impl PipeReport {
-    pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> HealthEntry {
+    pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
         let pipe = &configured.pipe;
         let health = self.health_in(&pipe.stream);
-        HealthEntry {
-            health: StoredPipeHealth {
-                stream: pipe.stream.clone(),
-                target: configured.target_name().to_owned(),
-                is_ready: health.is_ready(),
-                is_starting: health.phase == PipePhase::Starting,
-                state: health.state,
-                rate: health.rate,
-                last_error: health.last_error,
-                blocked: health.blocked,
-                unmapped: health.unmapped_fields,
-                starts: self.starts.of(pipe),
-            },
+        StoredPipeHealth {
+            stream: pipe.stream.clone(),
+            target: configured.target_name().to_owned(),
+            is_ready: health.is_ready(),
+            is_starting: health.phase == PipePhase::Starting,
+            state: health.state,
+            rate: health.rate,
+            last_error: health.last_error,
+            blocked: health.blocked,
+            unmapped: health.unmapped_fields,
+            starts: self.starts.of(pipe),
             rejected_records: self.rejected_records(),
             has_dead_letters: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             batch_window_seconds: pipe.batch.window.as_secs(),

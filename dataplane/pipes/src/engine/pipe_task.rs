@@ -1,5 +1,6 @@
 //! Runs one pipe, or this worker's share of it: opens the target, stores the positions, and starts again after an error.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -36,8 +37,6 @@ const STORE_INTERVAL: Duration = Duration::from_secs(1);
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 /// How often a channel looks whether it still has its table. The response of a catalog lists all snapshots.
 const TABLE_INTERVAL: Duration = Duration::from_secs(20);
-/// How often a pipe looks whether the pause that interrupts its loop has ended.
-const LOOP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a stop waits for batches that are being sent.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A start that takes longer is reported.
@@ -56,6 +55,8 @@ pub(super) struct PipeTask {
     pub(super) budget: Arc<Budget>,
     pub(super) report: Arc<PipeReport>,
     pub(super) replay: watch::Receiver<Option<ReplayOrder>>,
+    /// The pipes that are paused by command.
+    pub(super) paused: watch::Receiver<BTreeSet<String>>,
 }
 
 impl PipeTask {
@@ -143,10 +144,11 @@ impl PipeTask {
     ) -> Result<(Arc<Run>, Shards), Stop> {
         let pipe = &self.configured.pipe;
         if self.configured.problem.is_some() {
-            check_loop(&self.configured, &self.state).await?;
+            let mut paused = self.paused.clone();
+            check_loop(&self.configured, &mut paused)?;
             tasks.spawn(watch_loop(
                 Arc::clone(&self.configured),
-                self.state.clone(),
+                paused,
                 Arc::clone(tasks),
             ));
         }
@@ -254,21 +256,24 @@ impl PipeTask {
     }
 }
 
-async fn check_loop(configured: &ConfiguredPipe, state: &PipeState) -> Result<(), Stop> {
-    let problem = configured.problem_without(&state.shared().await?.paused);
+fn check_loop(
+    configured: &ConfiguredPipe,
+    paused: &mut watch::Receiver<BTreeSet<String>>,
+) -> Result<(), Stop> {
+    let problem = configured.problem_without(&paused.borrow_and_update());
     problem.map_or(Ok(()), |problem| Err(Stop::Problem(problem)))
 }
 
 /// Stops the pipe when another pipe of its loop is resumed.
 async fn watch_loop(
     configured: Arc<ConfiguredPipe>,
-    state: PipeState,
+    mut paused: watch::Receiver<BTreeSet<String>>,
     tasks: Arc<Tasks>,
 ) -> Result<(), Stop> {
     loop {
-        tasks.unless_stopped(sleep(LOOP_INTERVAL)).await?;
-        let checked = check_loop(&configured, &state);
-        tasks.unless_stopped(checked).await??;
+        let changed = tasks.unless_stopped(paused.changed()).await?;
+        changed.map_err(|_| Stop::Stopped)?;
+        check_loop(&configured, &mut paused)?;
     }
 }
 

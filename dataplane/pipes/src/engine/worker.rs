@@ -72,6 +72,8 @@ pub struct Worker {
     reports: Reports,
     /// The state at the last look.
     seen: Arc<SharedState>,
+    /// Its paused pipes, for the pipes in a loop.
+    paused: watch::Sender<BTreeSet<String>>,
     liveness: Liveness,
     looked: Instant,
     /// Until then, it looks more often.
@@ -137,6 +139,7 @@ impl Worker {
             draining: BTreeMap::new(),
             reports: Reports::default(),
             seen: Arc::default(),
+            paused: watch::Sender::default(),
             liveness: Liveness::default(),
             looked: Instant::now(),
             hurries: Instant::now(),
@@ -239,6 +242,9 @@ impl Worker {
         self.state.beat(&self.group, &self.id, now, reports).await?;
         let state = Arc::new(self.state.shared().await?);
         let before = std::mem::replace(&mut self.seen, Arc::clone(&state));
+        if before.paused != state.paused {
+            self.paused.send_replace(state.paused.clone());
+        }
         let since = std::mem::replace(&mut self.looked, Instant::now());
         self.liveness.observe(&state.workers, self.looked - since);
         let names = pipes.keys().map(String::as_str).collect();
@@ -549,6 +555,7 @@ impl Worker {
                 budget: Arc::clone(&self.budget),
                 report,
                 replay: orders,
+                paused: self.paused.subscribe(),
             };
             let running = Box::pin(task.run(stop.clone()));
             match share {

@@ -201,7 +201,7 @@ pub(crate) fn has_no_room(error: &Error) -> bool {
     // Unlike the message, the name of the routine is the same in all languages.
     match (reason.code().code(), reason.routine().unwrap_or_default()) {
         // A missing partition, unless the row lacks a value of the partition key. A role without SELECT on the key, or under
-        // row security, gets no detail. The row is then at fault, because such a row would block its shard for ever.
+        // row security, gets no detail. The row is then at fault, because such a row would block its shard forever.
         ("23514", "ExecFindPartition") => {
             let values = reason.detail().and_then(|it| it.split_once(") = ("));
             let values = values.map(|(_, values)| values.trim_end_matches([')', '.']));

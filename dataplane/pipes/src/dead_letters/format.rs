@@ -18,7 +18,7 @@ pub(super) const REASON_CHARS_MAX: usize = 10_000;
 /// Escaping can double it, and every stream takes 1 MiB.
 const FRAGMENT_BYTES: usize = 400 << 10;
 
-/// Why records are given up.
+/// Why records are dead-lettered.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Failure<'a> {
     pub reason: GiveUpReason,

@@ -10,7 +10,7 @@ use ring::digest::{Digest, SHA256};
 
 use crate::batch::UserRecord;
 
-/// A record that is given up or skipped stays until this many others have followed.
+/// A record that is dead-lettered, discarded or skipped stays until this many others have followed.
 const RECORDS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]

@@ -148,6 +148,9 @@ impl Backlog {
 pub struct WorstConsumer {
     pub consumer_name: String,
     pub lag: Lag,
+    /// See [`Consumer::batch_window_seconds`].
+    #[serde(default)]
+    pub batch_window_seconds: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -238,6 +241,9 @@ pub struct Consumer {
     /// `None` if it is unknown in one of the shards.
     pub lag: Option<Lag>,
     pub shards: Vec<ConsumerShard>,
+    /// The part of the lag that is normal, because a pipe waits so long to fill a batch.
+    #[serde(default)]
+    pub batch_window_seconds: u64,
 }
 
 impl Consumer {
@@ -509,6 +515,9 @@ pub struct SearchOutput {
     /// Records that expand too far to be searched to their ends, and may match.
     #[serde(default)]
     pub incomplete_records: u64,
+    /// Aggregated records that were left out, because the KPL has sent their members again after a split.
+    #[serde(default)]
+    pub misrouted_records: u64,
     /// Records behind those that were searched.
     pub remaining_records: u64,
     /// When the last searched record arrived.

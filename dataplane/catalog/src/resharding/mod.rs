@@ -14,10 +14,12 @@
 
 mod executor;
 mod failpoints;
+mod operation;
 mod replacement;
 
 #[cfg(test)]
 mod executor_test;
 
+pub use anabranch_store::failpoints::arm_from_environment as arm_failpoints;
 pub use executor::Executor;
 pub(crate) use executor::ReshardError;

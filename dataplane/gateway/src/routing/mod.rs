@@ -112,6 +112,7 @@ async fn attempt(
     };
     // A shard compares only its own tokens, so the new parts of an attempt can share one.
     let token = AppendToken::from_bits(services.entropy.random_u128());
+    tracker.mark_misrouted(stream);
     divide(stream, (call, token), &held, tracker, &mut parts);
     let put = Put {
         stream,
@@ -123,6 +124,9 @@ async fn attempt(
     let (mut unclear, mut counts) = (Vec::new(), Counts::default());
     for (mut part, result) in parts.into_iter().zip(results) {
         set_throttled(&mut part, &result.throttled, tracker, &mut counts);
+        if matches!(result.outcome, Some(Err(AppendError::Closed { .. }))) {
+            services.catalog.note_closed(stream, part.shard.id);
+        }
         match result.outcome {
             None => {}
             Some(Err(error)) if error.retry() == Retry::WithSameToken => {

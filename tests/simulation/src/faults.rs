@@ -83,6 +83,7 @@ impl FaultKind {
     fn of(scenario: Scenario) -> Option<&'static [Self]> {
         match scenario {
             Scenario::Mixed => None,
+            Scenario::Handover => Some(&[]),
             Scenario::PowerLoss => Some(&[
                 Self::PowerLoss,
                 Self::PowerLoss,

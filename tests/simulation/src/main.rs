@@ -13,6 +13,7 @@ mod disk_observer;
 mod fan_out;
 mod faults;
 mod gateway;
+mod handovers;
 mod history;
 mod invariants;
 mod lease_workers;
@@ -26,6 +27,7 @@ mod scenario;
 mod seeded_random;
 mod shared_state;
 mod splits;
+mod stopped_executor;
 mod trace;
 
 use std::path::Path;

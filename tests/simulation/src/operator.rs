@@ -16,8 +16,10 @@ use tokio_util::sync::CancellationToken;
 use crate::catalog::{CatalogView, STREAM};
 use crate::clock::MachineClock;
 use crate::gateway::remote_shards;
+use crate::scenario::Scenario;
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::SharedState;
+use crate::stopped_executor::Braked;
 use crate::trace;
 
 /// Interval between reconciles of the replicas.
@@ -31,11 +33,21 @@ pub(crate) async fn run(
     random: Arc<SeededRandom>,
 ) -> turmoil::Result {
     let remote = Arc::new(remote_shards(&state.pods));
-    let executor = Executor {
+    let mut executor = Executor {
         catalog: Arc::clone(&catalog) as _,
         logs: Arc::clone(&remote) as _,
         entropy: random,
     };
+    if state.scenario == Scenario::Handover {
+        executor.catalog = Arc::new(Braked {
+            inner: Arc::clone(&catalog),
+            brake: Arc::clone(&state.brake),
+        });
+        executor.logs = Arc::new(Braked {
+            inner: Arc::clone(&remote),
+            brake: Arc::clone(&state.brake),
+        });
+    }
     let reconciler = Reconciler::new(executor, clock as Arc<dyn Clock>);
     tokio::spawn(reconciler.run(CancellationToken::new()));
     if let Some(bucket) = &state.bucket {

@@ -17,6 +17,7 @@ use crate::disk::DiskImage;
 use crate::disk_observer::LogChecker;
 use crate::faults::{Faults, OPERATOR};
 use crate::gateway::{Gateway, GatewayHost};
+use crate::handovers::{Handovers, read_all_shards};
 use crate::pod::PodHost;
 use crate::restores::Disasters;
 use crate::scenario::Scenario;
@@ -42,6 +43,7 @@ struct Simulation<'a> {
     sim: Sim<'a>,
     state: Arc<SharedState>,
     pod_hosts: Vec<Arc<PodHost>>,
+    gateway_views: Vec<Arc<CatalogView>>,
     faults: Faults,
     disasters: Disasters,
     /// How long faults are injected.
@@ -101,7 +103,8 @@ impl Simulation<'_> {
             .max_message_latency(Duration::from_millis(latency_ms_max))
             .tcp_capacity(4_096)
             .build();
-        let has_five = plan.scenario != Scenario::Mixed && seed.is_multiple_of(2);
+        let has_five = !matches!(plan.scenario, Scenario::Mixed | Scenario::Handover)
+            && seed.is_multiple_of(2);
         let replicas = if has_five { 5 } else { 3 };
         let pods: Vec<PodName> = (0..replicas + random.below(2))
             .map(|ordinal| format!("pool-{ordinal}").parse().expect("a pod's name"))
@@ -142,6 +145,7 @@ impl Simulation<'_> {
         let operators_view = CatalogView::of(&state.catalog);
         host_operator(&mut sim, &state, &operators_view, &random);
         let views = gateways.iter().map(|gateway| Arc::clone(&gateway.view));
+        let gateway_views = views.clone().collect();
         let views = views.chain([operators_view]).collect();
         let faults = Faults::new(
             Arc::clone(&state),
@@ -156,9 +160,11 @@ impl Simulation<'_> {
             sim,
             state,
             pod_hosts,
+            gateway_views,
             faults,
             disasters: Disasters::default(),
             fault_duration: match plan.size {
+                _ if plan.scenario == Scenario::Handover => Duration::ZERO,
                 Size::Small => random.millis(5_000..=30_000),
                 Size::ManyShards => random.millis(5_000..=10_000),
             },
@@ -205,6 +211,14 @@ impl Simulation<'_> {
                 .is_some_and(|stream| stream.is_serving())
         })?;
         self.state.enter(Phase::Load);
+        if self.state.scenario == Scenario::Handover {
+            let mut handovers = Handovers {
+                sim: &mut self.sim,
+                state: &self.state,
+                views: &self.gateway_views,
+            };
+            handovers.run()?;
+        }
         let ends = self.sim.elapsed() + self.fault_duration;
         let (bucket, random) = (
             self.state.bucket.clone(),
@@ -310,12 +324,16 @@ async fn serve(
     }
     let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));
     let worker = lease_workers::work(of, through, format!("{name}.w"), Arc::clone(&random));
-    // Its fsyncs would leave a power loss little to take.
-    if state.scenario != Scenario::PowerLoss {
+    // Its fsyncs would leave a power loss little to take, and a handover does not concern it.
+    if !matches!(state.scenario, Scenario::PowerLoss | Scenario::Handover) {
         tokio::spawn(worker);
     }
     if state.has_queue() {
         crate::queue_workers::start(&state, &gateway.services, &name, &random)?;
+    }
+    if state.scenario == Scenario::Handover {
+        let reading = read_all_shards(Arc::clone(&state), Arc::clone(&gateway), name.clone());
+        tokio::spawn(reading);
     }
     let consumer = format!("{name}.c");
     let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));

@@ -12,4 +12,6 @@ pub(crate) enum Scenario {
     Rollback,
     /// Writes fail for a while, and the process continues
     FailedWrites,
+    /// The executor of a split and of a merge stops at one of its steps
+    Handover,
 }

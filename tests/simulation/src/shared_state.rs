@@ -8,8 +8,10 @@ use anabranch_domain::PodName;
 
 use crate::bucket::SimulatedBucket;
 use crate::catalog::SimulatedCatalog;
+use crate::handovers::Seen;
 use crate::history::{Audit, Recorder};
 use crate::scenario::Scenario;
+use crate::stopped_executor::Brake;
 
 /// The phases of a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +51,8 @@ pub(crate) struct SharedState {
     pub(crate) catalog: Arc<SimulatedCatalog>,
     pub(crate) bucket: Option<Arc<SimulatedBucket>>,
     pub(crate) recorder: Recorder,
+    pub(crate) brake: Arc<Brake>,
+    pub(crate) seen: Seen,
     pub(crate) pods: Vec<PodName>,
     /// The directory with the files of all disks.
     pub(crate) disks: PathBuf,
@@ -81,6 +85,8 @@ impl SharedState {
             bucket: has_bucket.then(|| SimulatedBucket::new(Arc::clone(&catalog))),
             catalog,
             recorder: Recorder::default(),
+            brake: Arc::default(),
+            seen: Seen::default(),
             pods,
             disks,
             phase: AtomicU8::new(Phase::Setup as u8),

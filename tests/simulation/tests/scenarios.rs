@@ -29,3 +29,10 @@ fn a_rolled_back_volume_loses_no_record() {
 fn failed_writes_lose_no_record() {
     holds("failed-writes", 1..=2);
 }
+
+/// Seed 7 stops a merge between its two parents, and crashes a leader. The ten seeds have each step with and without a crash.
+#[test]
+fn puts_and_reads_continue_wherever_the_executor_stops() {
+    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some_and(|it| !it.is_empty());
+    holds("handover", if is_nightly { 0..=9 } else { 7..=7 });
+}

@@ -21,7 +21,7 @@ from pathlib import Path
 from botocore.exceptions import ClientError
 
 from bench.comparison import selection
-from bench.replicated import aims, anabranch, kafka, many_shards, nats, testbed
+from bench.replicated import aims, anabranch, kafka, many_shards, nats, resharding, testbed
 from bench.replicated.work import ROWS, Figure, Plan, table
 from e2e.installation import CHART, target_dir
 
@@ -34,7 +34,9 @@ MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
     "shards": many_shards.puts,
     "paced": many_shards.paced,
     "consumers": many_shards.consumers,
-    "reshard": many_shards.reshard,
+    "reshard": resharding.reshard,
+    "burst": resharding.burst,
+    "burst-node-off": resharding.burst_with_node_off,
     "memory": many_shards.memory,
     "failover": many_shards.failover,
 }

@@ -9,8 +9,12 @@ from bench.replicated.work import PACE
 
 PEER = "Kafka without fsync"
 FACTORS = {4: 2, 80: 2, 800: 3}
-#: A fifth of the 74 s that release 743f1a3 takes at best on two cores.
-CREATE_SECONDS = 15
+CREATE_SECONDS = 10
+RESHARD_SECONDS = 30
+WRITES_PER_NEW_SHARD = 3
+BURST_SECONDS = 30
+BURST_WITH_NODE_OFF_SECONDS = 45
+SLOWEST_PUT_SECONDS = 2
 THROTTLED = "ProvisionedThroughputExceededException"
 
 
@@ -43,10 +47,41 @@ def create(shards: int, ours: dict, _: dict | None) -> list[Row]:
 
 
 def reshard(shards: int, ours: dict, _: dict | None) -> list[Row]:
-    load = ours["load"]
-    text = f"{ours['seconds']:.1f} s; {load['records']:,} records, the slowest in {load['latencyMs']['max'] / 1000:.1f} s"
-    work = f"Reshard {(shards + 1) // 2:,} to {shards:,} under load"
-    return [Row(work, "no failed put", text + troubles(load), load["records"] > 0 and not troubles(load))]
+    found = []
+    for run in (ours["up"], ours["back"]):
+        work, load = f"Reshard {run['from']:,} to {run['to']:,} under load", run["load"]
+        is_in_time = run["seconds"] <= RESHARD_SECONDS if shards == 800 else None
+        each = sum(run["writes"].values()) / run["newShards"]
+        found += [
+            Row(work, f"{RESHARD_SECONDS} s with 800", f"{run['seconds']:.1f} s", is_in_time),
+            Row(work, f"{WRITES_PER_NEW_SHARD} writes for each new shard", f"{each:.2f}", each <= WRITES_PER_NEW_SHARD),
+            slowest_put(work, load["latencyMs"]["max"] / 1000, troubles(load) if load["records"] else "; no records"),
+        ]
+    return found
+
+
+def burst(shards: int, ours: dict, _: dict | None) -> list[Row]:
+    return throttling(f"Five times the load on {shards:,} busy shards", BURST_SECONDS, ours)
+
+
+def burst_with_node_off(shards: int, ours: dict, _: dict | None) -> list[Row]:
+    return throttling(f"Five times the load on {shards:,} busy shards, one node off", BURST_WITH_NODE_OFF_SECONDS, ours)
+
+
+def throttling(work: str, seconds: int, ours: dict) -> list[Row]:
+    text = f"{ours['seconds']:.1f} s; then {ours['shardsAfter']:,} shards take {ours['acceptedShare']:.0%} of the load"
+    is_in_time = ours["seconds"] <= seconds
+    # The producer waits for its responses. With slow ones it offers less than the aim names, which proves nothing.
+    verdict = None if is_in_time and ours["acceptedShare"] < 0.9 else is_in_time
+    return [
+        Row(work, f"throttling ends within {seconds} s", text, verdict),
+        slowest_put(work, ours["slowestSeconds"], f"; {ours['failures']:,} failures" if ours["failures"] else ""),
+    ]
+
+
+def slowest_put(work: str, seconds: float, problems: str) -> Row:
+    aim = f"no failed put, the slowest in {SLOWEST_PUT_SECONDS} s"
+    return Row(work, aim, f"{seconds:.1f} s{problems}", seconds <= SLOWEST_PUT_SECONDS and not problems)
 
 
 def memory(shards: int, ours: dict, _: dict | None) -> list[Row]:
@@ -88,6 +123,8 @@ JUDGES: dict[str, shard_aims.Judge] = {
     "memory": memory,
     "create": create,
     "reshard": reshard,
+    "burst": burst,
+    "burst-node-off": burst_with_node_off,
     "failover": failover,
     "overload": overload,
 }

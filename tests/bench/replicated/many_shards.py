@@ -48,26 +48,6 @@ def create(bed: Testbed, shards: int, _: Plan) -> dict:
     return {"seconds": bed.stream(f"puts-{shards}", shards)}
 
 
-def reshard(bed: Testbed, shards: int, _: Plan) -> dict:
-    """From half as many shards, with UpdateShardCount."""
-    name, kinesis = f"reshard-{shards}", bed.installation.kinesis()
-    bed.delete(name)
-    bed.stream(name, (shards + 1) // 2)
-
-    def is_done() -> bool:
-        summary = kinesis.describe_stream_summary(StreamName=name)["StreamDescriptionSummary"]
-        return (summary["StreamStatus"], summary["OpenShardCount"]) == ("ACTIVE", shards)
-
-    with bed.putting(name, shards, *STEADY) as load:
-        time.sleep(3)
-        begun = time.monotonic()
-        kinesis.update_shard_count(StreamName=name, TargetShardCount=shards, ScalingType="UNIFORM_SCALING")
-        bed.installation.until(f"{shards} shards", is_done, CHANGE_SECONDS_MAX)
-        seconds = time.monotonic() - begun
-        time.sleep(1)
-    return {"seconds": seconds, "load": told(load)}
-
-
 def memory(bed: Testbed, shards: int, plan: Plan) -> dict:
     """The same load on a few shards and on many. Both fill the caches, so the difference belongs to the replicas."""
     found = {}

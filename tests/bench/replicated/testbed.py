@@ -52,8 +52,11 @@ class Testbed:
     def streams(self) -> list[str]:
         return self.installation.kubectl("get", "datastreams", "--output", "jsonpath={.items[*].metadata.name}").split()
 
-    def stream(self, name: str, shards: int, **limits: str) -> float | None:
-        """Three replicas on three pods of its own. Returns the seconds that its creation took, or None if it was there."""
+    def stream(self, name: str, shards: int, room: int = 0, **limits: str) -> float | None:
+        """Three replicas on three pods of its own, with places for twice as many shards, or for `room`.
+
+        Returns the seconds that its creation took, or None if it was there.
+        """
         existing = self.streams()
         if not self._keeps_streams or shutil.disk_usage(KEPT.directory.parent).free < FREE_BYTES_MIN:
             self._clean_up({it for it in existing if it != name or self._keeps_streams})
@@ -65,8 +68,7 @@ class Testbed:
         if name not in existing:
             resources = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi", **limits}}
             spec = {"shards": shards, "replication": {"factor": 3}, "shardLimits": UNLIMITED, "deletionPolicy": "Delete"}
-            # With room for a reshard to twice as many.
-            spec["podTemplate"] = {"shardsPerPod": min(1000, max(100, 2 * shards)), "resources": resources}
+            spec["podTemplate"] = {"shardsPerPod": min(1000, max(100, 2 * shards, room)), "resources": resources}
             self.installation.apply("DataStream", name, spec)
         self.installation.until(f"{name} is Ready", lambda: self._is_ready(name), CHANGE_SECONDS_MAX)
         if name in existing:

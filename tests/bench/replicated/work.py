@@ -28,6 +28,8 @@ ROWS = {
     "paced": (80,),
     "consumers": (800,),
     "reshard": (800,),
+    "burst": (100,),
+    "burst-node-off": (100,),
     "memory": (1000,),
     "failover": (1000,),
     "overload": (80,),

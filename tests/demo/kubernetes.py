@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 import os
 import shutil
 import signal
@@ -20,7 +21,7 @@ from pathlib import Path
 from cluster.kubectl import KubectlError
 from e2e import prometheus_image
 from e2e.installation import Installation, install
-from e2e.node_loss import node_to_lose, operators_node, shard_names
+from e2e.node_loss import node_to_lose, operators_node
 from harness.cluster import Cluster
 from harness.traffic import Producer
 
@@ -31,6 +32,11 @@ LOW, HIGH, HIGHER = 300, 1_200, 3_600
 RECORD_BYTES = 100
 #: Two operators, as in production, and the default time before the replicas of a lost node are replaced.
 VALUES = (*prometheus_image.VALUES, "operator.replicas=2", "placement.replaceAfterSeconds=600")
+#: A split takes less time than turning off a node. This fail-point holds the operator once, after it has closed the parent.
+HOLD_SPLIT = [
+    {"name": "ANABRANCH_FAILPOINTS", "value": "1"},
+    {"name": "FAILPOINTS", "value": "reshard-before-activate=1*sleep(4000)"},
+]
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 BEGAN = time.monotonic()
 
@@ -112,7 +118,8 @@ class Watch:
 def set_up(cluster: Cluster) -> Installation:
     step("Installing the chart, with its Prometheus")
     cluster.load_image("prometheus", prometheus_image.build)
-    installation = install(cluster, "anabranch", "--set", ",".join(VALUES))
+    hold = f"operator.extraEnv={json.dumps(HOLD_SPLIT)}"
+    installation = install(cluster, "anabranch", "--set", ",".join(VALUES), "--set-json", hold)
     step(f"kubectl apply -f tests/demo/{MANIFEST.name}")
     say(textwrap.indent(MANIFEST.read_text(), "  "))
     installation.kubectl("apply", "--filename", MANIFEST)
@@ -134,10 +141,8 @@ def warm_up(watch: Watch) -> None:
 
 def raise_load(watch: Watch, rate: int, during_split: Callable[[], None] = lambda: None) -> None:
     step(f"Raising the load to {rate:,} records a second. The producer retries throttled records")
-    installation, producer, began = watch.installation, watch.producer, time.monotonic()
-    shards, names = watch.shards, shard_names(installation, STREAM)
+    producer, shards, began = watch.producer, watch.shards, time.monotonic()
     producer.rate = rate
-    watch.until("a split begins", lambda: shard_names(installation, STREAM) - names, pause=0.05)
     during_split()
 
     def has_settled() -> bool:
@@ -152,12 +157,17 @@ def split_without_a_node(watch: Watch) -> None:
     with node_to_lose(installation, operators_node(installation)) as node:
 
         def turn_off() -> None:
+            kinesis = installation.kinesis()
+            watch.until("the parent is closed", lambda: len(kinesis.list_shards(StreamName=STREAM)["Shards"]) > 1, pause=0.2)
             installation.cluster.kill_node(node)
+            if installation.get("datastream", STREAM)["status"]["phase"] == "Active":
+                raise DemoError("the operator has finished the split before its node was turned off")
             step(f"Turned off {node} in the middle of the split. It ran the leading operator and one replica of each shard")
 
         raise_load(watch, HIGH, turn_off)
         raise_load(watch, HIGHER)
-        say(f"  Degraded: {installation.condition(STREAM, 'Degraded')['message']}")
+        degraded = installation.condition(STREAM, "Degraded")
+        say(f"  Degraded={degraded['status']}: {textwrap.shorten(degraded['message'], 110, placeholder=' …')}")
         say(f"  The longest time between two acknowledged puts was {longest_pause(watch.producer, began):.1f} s", "32")
         step(f"Turning {node} on again")
     watch.until("every shard has three replicas", lambda: installation.condition(STREAM, "Degraded").get("status") == "False")
@@ -192,7 +202,8 @@ def lower_load(watch: Watch) -> None:
     producer = watch.producer
     producer.rate = LOW
     watch.line_seconds = 15
-    watch.until("shards are merged", lambda: watch.shards <= 2 and watch.is_active, 300)
+    half = watch.shards // 2
+    watch.until("shards are merged", lambda: watch.shards <= half and watch.is_active, 300)
     producer.rate = 0
     time.sleep(1)
     watch.until("every record is acknowledged", lambda: len(producer.acknowledged) == producer.offered)

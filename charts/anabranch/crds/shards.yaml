@@ -113,7 +113,7 @@ spec:
                 type: object
               created:
                 description: |-
-                  Creation time that is part of the shard's sequence numbers. Later than the end of its parents. Immutable once the shard
+                  Creation time that is part of the shard's sequence numbers. Later than that of its parents. Immutable once the shard
                   is closed.
                 format: date-time
                 maxLength: 64

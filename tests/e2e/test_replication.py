@@ -102,9 +102,9 @@ def test_three_copies_are_resharded_while_a_pod_dies(installation: Installation)
 
 @pytest.mark.nightly
 def test_a_stream_is_created_split_and_merged_while_one_of_three_pods_is_silent(installation: Installation) -> None:
-    installation.apply("ShardPool", "trio", {"replicas": 3, "storage": {"size": "1Gi"}})
-    installation.stream("before", 1, pool="trio", **THREE)
-    until_voters(installation, "before", 3)
+    installation.pool("trio", {"replicas": 3, "storage": {"size": "1Gi"}})
+    # Until then, any volume of the pool may have records of a new stream.
+    installation.until("every volume was read", lambda: "orphanedLogs" in installation.get("shardpool", "trio")["status"], 120)
     silent = "trio-shards-0"
     process = process_of(silent)
     if process is None:
@@ -126,8 +126,21 @@ def test_a_stream_is_created_split_and_merged_while_one_of_three_pods_is_silent(
     assert installation.condition("during", "DataLost").get("status") != "True"
     assert not load.failures, load.failures[:3]
     load.check()
-    installation.kubectl("delete", "datastream", "before", "during")
-    installation.kubectl("delete", "shardpool", "trio", "--wait=false")
+
+
+@pytest.mark.nightly
+def test_a_stream_follows_a_spec_that_returns_to_its_previous_number_of_shards(installation: Installation) -> None:
+    """The second change comes as soon as the first reshard exists, often before the status has the first number."""
+    installation.stream("returned", 2, pool="shared")
+    for turn in range(1, 6):
+        installation.kubectl("scale", "datastream/returned", "--replicas=4")
+        installation.kubectl("wait", "--for=create", f"reshard/returned-{2 * turn - 2}")
+        installation.kubectl("scale", "datastream/returned", "--replicas=2")
+
+        def is_back(closed: int = 6 * turn) -> bool:
+            return installation.get("datastream", "returned")["status"]["shards"] == {"open": 2, "closed": closed}
+
+        installation.until("2 shards again", is_back)
 
 
 @pytest.mark.nightly

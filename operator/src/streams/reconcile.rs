@@ -13,6 +13,7 @@ use anabranch_process::Entropy;
 use anabranch_shard_api::RemoteShards;
 use futures_util::stream::{self, StreamExt as _};
 use kube::ResourceExt as _;
+use serde_json::json;
 use tracing::{info, warn};
 
 use super::apply::{create_or_adopt, write_health, write_status};
@@ -316,6 +317,12 @@ async fn reconcile_stream(
             return Ok(None);
         }
         Decision::Reshard(target) => {
+            // The status gets the new value later, and not at all if the spec changes first. The previous value must not
+            // remain, or a return to it would count as applied.
+            let unapplied = json!({ "appliedShards": null });
+            if !catalog.try_write_status(object, unapplied).await? {
+                return Ok(None);
+            }
             if let Some(stream) = &stream {
                 let change = ScaleStream {
                     stream: stream.name.clone(),

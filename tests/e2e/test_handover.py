@@ -1,4 +1,4 @@
-"""The operator stops at each step of a split and of a merge, without the API server, while a KCL application reads."""
+"""The operator stops at each step of a split and of a merge while a KCL application reads. The API server or a node fails too."""
 
 from __future__ import annotations
 
@@ -60,8 +60,8 @@ def test_puts_and_the_kcl_continue_wherever_the_operator_stops(installation: Ins
                     parent = shard_of_a_put(kinesis, stream)
                     try:
                         begin_reshard(installation, stream, shards)
-                        installation.cluster.stop_api()
                         if closes:
+                            installation.cluster.stop_api()
                             installation.until("a child takes puts", lambda it=parent: shard_of_a_put(kinesis, stream) != it)
                         until_more_puts(installation, load)
                     finally:

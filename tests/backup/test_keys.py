@@ -137,6 +137,39 @@ def test_a_backup_whose_records_need_a_removed_key_is_not_called_good(site: Site
     assert MISSING not in site.restore(*with_file)[1].stdout
 
 
+@pytest.mark.parametrize("is_live", [True, False])
+def test_no_point_is_called_good_after_the_key_of_recent_records_was_replaced(site: Site, is_live: bool) -> None:
+    old, new = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {old}")
+    recovery = recovery_key(site)
+    flags = ("--encryption-keys", str(keys), *recovery)
+    kinesis = site.start(*flags)
+    put(kinesis, b"plain")
+    put_encrypted(kinesis)
+    site.back_up()
+    assert not site.objects("shards"), "only tails have the records"
+
+    if not is_live:
+        assert site.server.stop() == 0
+    keys.write_text(f"default: {new}")
+    if is_live:
+        k.eventually(lambda: MISSING in overview(site), what="the replaced key")
+        assert site.server.stop() == 0
+
+    for _ in range(2):
+        site.new_server(*flags, data_dir=site.server.data_dir).start()
+        assert site.server.stop() == 0
+        assert MISSING in site.run("backup", "status", site.url, code=3).stdout
+    assert MISSING in site.restore("--read-only", *recovery, code=3)[1].stdout
+
+    keys.write_text(f"default: {new}\nretired: [{old}]")
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    site.back_up()
+    site.lose_server()
+    assert read(site.recover(*recovery)) == [b"plain", b"secret"]
+
+
 def test_a_bad_edit_of_the_access_keys_does_not_reach_the_backup(site: Site) -> None:
     recovery, users = recovery_key(site), credentials.write(site.scratch / "users.yaml")
     text = users.read_text()

@@ -550,7 +550,8 @@ fn encrypted_site() -> (Chunked, &'static str) {
 /// Whether the check has passed, and how many shards it has listed.
 async fn check_keys(site: &Chunked, check: &mut KeyCheck, key: &str) -> (bool, u64) {
     let (before, newest) = (site.listings(), (&site.point, &site.catalog));
-    let found = check.run(&site.bucket, newest, vec![key.to_owned()]).await;
+    let known = vec![key.to_owned()];
+    let found = check.run(&site.bucket, newest, known, None).await;
     (matches!(found, Ok(None)), site.listings() - before)
 }
 

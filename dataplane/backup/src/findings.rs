@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anabranch_domain::backup::{BackupStatus, FullCheck};
 use anabranch_domain::{ShardUid, StreamUid};
 
+use crate::key_check::{KeyUse, MissingKey};
+
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     /// For each shard, the first index that the bucket has lost.
@@ -15,10 +17,17 @@ pub(crate) struct Findings {
     pub check_error: Option<String>,
     pub collection_error: Option<String>,
     pub missing_key: Option<String>,
+    /// An entry that needs the missing key.
+    pub missing_key_use: Option<KeyUse>,
     pub rolled_back: BTreeSet<StreamUid>,
 }
 
 impl Findings {
+    pub(crate) fn set_missing_key(&mut self, missing: Option<MissingKey>) {
+        self.missing_key = missing.as_ref().map(|it| it.text.clone());
+        self.missing_key_use = missing.map(|it| it.needed_by);
+    }
+
     /// Those of the process that had `status`. A check counts only for its generation.
     pub(crate) fn inherited(status: &BackupStatus, generation: u32) -> Self {
         let is_same = status.generation == Some(generation);

@@ -1,7 +1,7 @@
 //! Looks for records in the bucket whose key the installation lacks.
 //!
-//! It reads one block at each end of a shard, as a start does on the disk. A key that was removed too early shows at the oldest
-//! records, and a new key file at the newest. Only a read finds the others.
+//! It reads the entries that only tails have, and one block at each end of a shard's chunks. A key that was removed too early shows at
+//! the oldest records, and a new key file at the newest. Only a read finds the others.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,11 +13,14 @@ use anabranch_domain::retention::trim_horizon;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_domain::{ShardUid, Timestamp, with_causes};
 use anabranch_store::entry::{BatchView, Entry, EntryFault, KeyRing};
+use futures_util::StreamExt as _;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::BackupError;
 use crate::restore::Found;
+use crate::tail_reads::needed_entries;
+use crate::{BackupError, Survey};
 
 const PAUSE: Duration = Duration::from_hours(24);
 /// After a failure, and while a key is missing: its records may expire, or be deleted.
@@ -34,6 +37,32 @@ pub(crate) fn encrypted_streams<'a>(
     (streams.map(|it| &**it)).filter(move |it| it.may_have_encrypted_records(now))
 }
 
+/// An encrypted entry, with the fingerprint of its key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyUse {
+    key: String,
+    shard: ShardUid,
+    index: u64,
+    time: Timestamp,
+}
+
+impl KeyUse {
+    fn of(entry: &Entry) -> Option<Self> {
+        Some(Self {
+            key: fingerprint(entry)?,
+            shard: entry.key().shard,
+            index: entry.key().index,
+            time: entry.envelope().time,
+        })
+    }
+}
+
+pub(crate) struct MissingKey {
+    pub text: String,
+    /// Later checks need it, because new records move the entry away from the end of its shard.
+    pub needed_by: KeyUse,
+}
+
 #[derive(Default)]
 pub(crate) struct KeyCheck {
     /// The fingerprints that the last check had, and when the next one is due.
@@ -48,17 +77,22 @@ impl KeyCheck {
         last.is_none_or(|(keys, due)| keys != known || *due <= Instant::now())
     }
 
-    /// Describes the first key that is not among `known`. Logs a failure.
+    /// Finds the first key that is not among `known`, starting with the `earlier` finding. Logs a failure.
     pub(crate) async fn run(
         &mut self,
         bucket: &Bucket,
         (point, catalog): (&Point, &Snapshot),
         known: Vec<String>,
-    ) -> Result<Option<String>, BucketError> {
+        earlier: Option<KeyUse>,
+    ) -> Result<Option<MissingKey>, BackupError> {
         if self.last.as_ref().is_some_and(|(keys, _)| *keys != known) {
             self.stopped_at = None;
         }
-        let found = missing_key(bucket, point, catalog, &known, &mut self.stopped_at).await;
+        let remaining = earlier.and_then(|it| KeysOfPoint::new(point, catalog, &known).lack(it));
+        let found = match remaining {
+            Some(missing) => Ok(Some(missing)),
+            None => missing_key(bucket, point, catalog, &known, &mut self.stopped_at).await,
+        };
         if let Err(error) = &found {
             let error = with_causes(error);
             warn!(
@@ -76,9 +110,12 @@ impl KeyCheck {
 }
 
 /// [`still_missing_key`] needs the fingerprint as a word of its own.
-fn describe(key: &str, stream: &Stream) -> String {
-    let name = &stream.name;
-    format!("the key file lacks the key {key} of records that the stream {name} has in the bucket")
+fn describe(needed_by: KeyUse, stream: &Stream) -> MissingKey {
+    let text = format!(
+        "the key file lacks the key {} of records that the stream {} has in the bucket",
+        needed_by.key, stream.name
+    );
+    MissingKey { text, needed_by }
 }
 
 /// Describes a key that records of the point need and that is not among `known`, if the writer of the point lacked a key.
@@ -86,7 +123,7 @@ pub async fn still_missing_key(
     bucket: &Bucket,
     found: &Found,
     known: &[String],
-) -> Result<Option<String>, BucketError> {
+) -> Result<Option<String>, BackupError> {
     let Some(finding) = &found.missing_key else {
         return Ok(None);
     };
@@ -95,43 +132,46 @@ pub async fn still_missing_key(
         return Ok(Some(finding.clone()));
     }
     // The finding names only the first key that was missing.
-    missing_key(bucket, &found.point, &found.snapshot, known, &mut None).await
+    let missing = missing_key(bucket, &found.point, &found.snapshot, known, &mut None).await?;
+    Ok(missing.map(|it| it.text))
 }
 
-/// Compares downloaded entries with the keys that the writer of a point had.
+/// Compares the entries of a point with a list of keys.
 pub(crate) struct KeysOfPoint<'a> {
-    found: &'a Found,
+    point: &'a Point,
+    known: &'a [String],
     /// Of each shard that may have encrypted records.
     streams: HashMap<ShardUid, &'a Stream>,
 }
 
 impl<'a> KeysOfPoint<'a> {
-    pub(crate) fn new(found: &'a Found) -> Self {
+    pub(crate) fn new(point: &'a Point, catalog: &'a Snapshot, known: &'a [String]) -> Self {
         let mut streams = HashMap::new();
-        // An operator knows no keys until a pod has answered.
-        if !found.key_fingerprints.is_empty() {
-            for stream in encrypted_streams(&found.point, &found.snapshot) {
-                streams.extend(stream.shards.values().map(|shard| (shard.uid, stream)));
-            }
+        for stream in encrypted_streams(point, catalog) {
+            streams.extend(stream.shards.values().map(|shard| (shard.uid, stream)));
         }
-        Self { found, streams }
+        Self {
+            point,
+            known,
+            streams,
+        }
     }
 
-    /// Fails if an unexpired entry of the point needs another key.
-    pub(crate) fn check(&self, entries: &[Entry]) -> Result<(), BackupError> {
-        let problem = entries.iter().find_map(|entry| self.problem_of(entry));
-        problem.map_or(Ok(()), |text| Err(BackupError::Incomplete(text)))
+    /// The first other key that an unexpired entry of the point needs.
+    pub(crate) fn first_missing(&self, entries: &[Entry]) -> Option<MissingKey> {
+        entries
+            .iter()
+            .filter_map(KeyUse::of)
+            .find_map(|it| self.lack(it))
     }
 
-    fn problem_of(&self, entry: &Entry) -> Option<String> {
-        let point = &self.found.point;
-        let stream = self.streams.get(&entry.key().shard)?;
-        let span = point.shards.get(&entry.key().shard)?;
-        let horizon = trim_horizon(point.stopped_at(), stream.retention_hours);
-        let is_needed = (span.start_index..span.end_index).contains(&entry.key().index)
-            && entry.envelope().time >= horizon.max(span.expired_before);
-        let key = fingerprint(entry).filter(|_| is_needed)?;
-        (!self.found.key_fingerprints.contains(&key)).then(|| describe(&key, stream))
+    fn lack(&self, entry: KeyUse) -> Option<MissingKey> {
+        let stream = self.streams.get(&entry.shard)?;
+        let span = self.point.shards.get(&entry.shard)?;
+        let horizon = trim_horizon(self.point.stopped_at(), stream.retention_hours);
+        let is_needed = (span.start_index..span.end_index).contains(&entry.index)
+            && entry.time >= horizon.max(span.expired_before);
+        (is_needed && !self.known.contains(&entry.key)).then(|| describe(entry, stream))
     }
 }
 
@@ -141,7 +181,51 @@ async fn missing_key(
     catalog: &Snapshot,
     known: &[String],
     place: &mut Option<ShardUid>,
-) -> Result<Option<String>, BucketError> {
+) -> Result<Option<MissingKey>, BackupError> {
+    // Tails come first, because their entries may move into chunks meanwhile.
+    if place.is_none()
+        && let Some(missing) = Box::pin(missing_in_tails(bucket, point, catalog, known)).await?
+    {
+        return Ok(Some(missing));
+    }
+    Ok(missing_in_chunks(bucket, point, catalog, known, place).await?)
+}
+
+async fn missing_in_tails(
+    bucket: &Bucket,
+    point: &Point,
+    catalog: &Snapshot,
+    known: &[String],
+) -> Result<Option<MissingKey>, BackupError> {
+    let keys = KeysOfPoint::new(point, catalog, known);
+    let mut encrypted = point.clone();
+    (encrypted.shards)
+        .retain(|shard, span| span.next_ordinal > 0 && keys.streams.contains_key(shard));
+    if encrypted.shards.is_empty() {
+        return Ok(None);
+    }
+    let survey = Survey::without_old_archives(bucket, &encrypted, catalog).await?;
+    let mut tails = needed_entries(bucket, &encrypted, &survey);
+    while let Some((_, entries)) = tails.next().await {
+        let entries = match entries {
+            // The check for lost objects reports that.
+            Err(error) if error.is_loss() => continue,
+            entries => entries?,
+        };
+        if let Some(missing) = keys.first_missing(&entries) {
+            return Ok(Some(missing));
+        }
+    }
+    Ok(None)
+}
+
+async fn missing_in_chunks(
+    bucket: &Bucket,
+    point: &Point,
+    catalog: &Snapshot,
+    known: &[String],
+    place: &mut Option<ShardUid>,
+) -> Result<Option<MissingKey>, BucketError> {
     let mut shards = Vec::new();
     for stream in encrypted_streams(point, catalog) {
         shards.extend(stream.shards.values().map(|shard| (stream, shard.uid)));
@@ -158,7 +242,7 @@ async fn missing_key(
             Err(error) if error.is_damage() => continue,
             keys => keys?,
         };
-        if let Some(key) = keys.iter().find(|it| !known.contains(it)) {
+        if let Some(key) = keys.into_iter().find(|it| !known.contains(&it.key)) {
             return Ok(Some(describe(key, stream)));
         }
     }
@@ -166,13 +250,13 @@ async fn missing_key(
     Ok(None)
 }
 
-/// The fingerprints in the first and the last block with records that arrived from `since` on.
+/// The encrypted entries in the first and the last block with records that arrived from `since` on.
 async fn keys_at_ends(
     bucket: &Bucket,
     shard: ShardUid,
     span: &ShardEnd,
     since: Timestamp,
-) -> Result<Vec<String>, BucketError> {
+) -> Result<Vec<KeyUse>, BucketError> {
     let chunks = chunks_at_ends(bucket, shard, span, since).await?;
     let mut keys = Vec::new();
     for (chunk, is_first) in [(chunks.first(), true), (chunks.last(), false)] {
@@ -188,7 +272,7 @@ async fn keys_at_ends(
         let entries = bucket.get_block(&chunk.to_string(), block).await?;
         for entry in entries.all() {
             let entry = entry?;
-            keys.extend(fingerprint(&entry).filter(|_| entry.envelope().time >= since));
+            keys.extend(KeyUse::of(&entry).filter(|it| it.time >= since));
         }
     }
     Ok(keys)

@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::key_check::KeyUse;
 use crate::{BackupError, Claim};
 
 pub(crate) const OWNERS: &str = "owners/";
@@ -52,6 +53,9 @@ pub(crate) struct CatalogObject {
     /// Which key of records in the bucket the writer lacked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_key: Option<String>,
+    /// An entry that needs that key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_key_use: Option<KeyUse>,
     /// The restore window of the writer. Release 0.3 does not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_millis: Option<u64>,

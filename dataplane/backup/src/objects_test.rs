@@ -106,6 +106,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         secrets_until: None,
         withheld_pipes: Vec::new(),
         missing_key: None,
+        missing_key_use: None,
         window_millis: None,
     };
     let bytes = golden("catalog", &encode("catalogs/x", &object));
@@ -130,6 +131,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         secrets_until: None,
         withheld_pipes: vec!["hook".to_owned()],
         missing_key: None,
+        missing_key_use: None,
         window_millis: None,
     };
     let bytes = golden("catalog_with_withheld_pipe", &encode("catalogs/x", &object));

@@ -89,6 +89,8 @@ struct Progress {
     uploaded: Option<(String, Arc<Snapshot>, Resources)>,
     /// The finding that `uploaded` has.
     missing_key: Option<String>,
+    /// Of the keys of the last round that knew them, or else of `point`.
+    key_fingerprints: Vec<String>,
     /// Whether `point` has secrets.
     has_secrets: bool,
     /// The time of the last point with secrets before this process. `None` once it has left the restore window.
@@ -339,6 +341,14 @@ impl Backup {
         if let Ok(object) = &read {
             progress.has_secrets = object.secrets.is_some();
             progress.secrets_until = secrets_until(&point, object);
+            progress
+                .key_fingerprints
+                .clone_from(&object.key_fingerprints);
+            if object.missing_key.is_some() {
+                let mut findings = self.findings();
+                findings.missing_key.clone_from(&object.missing_key);
+                findings.missing_key_use.clone_from(&object.missing_key_use);
+            }
         }
         match read.and_then(|object| object.snapshot(&point.catalog)) {
             Ok(catalog) => progress.catalog = Some(Arc::new(catalog)),
@@ -406,6 +416,9 @@ impl Backup {
         self.upload(&catalog, false, round, &mut spans).await;
         self.installation.add_keys(&mut resources);
         *lock(&self.key_fingerprints) = are_keys_known.then(|| resources.key_fingerprints.clone());
+        if are_keys_known {
+            Box::pin(self.check_changed_keys(progress, &resources.key_fingerprints)).await;
+        }
 
         let catalog_name = self.upload_catalog(progress, &catalog, resources).await?;
         if let Some(before) = (progress.catalog.as_ref()).filter(|it| !Arc::ptr_eq(it, &catalog)) {
@@ -517,6 +530,7 @@ impl Backup {
             manifests: manifests.secret,
             ..resources.secrets.clone()
         };
+        let missing_key_use = self.findings().missing_key_use.clone();
         let object = CatalogObject {
             catalog: StoredCatalog::of(catalog),
             manifests: manifests.plain,
@@ -525,6 +539,7 @@ impl Backup {
             secrets: key.map(|key| key.encrypt(&secrets)),
             secrets_until: progress.secrets_until.filter(|_| key.is_none()),
             missing_key: progress.missing_key.clone(),
+            missing_key_use,
             window_millis: self.options.window.as_millis().try_into().ok(),
         };
         let name = round_name(CATALOGS, self.claim.generation, progress.round, "");

@@ -24,8 +24,14 @@ pub async fn verify(
 ) -> Result<usize, BackupError> {
     let survey = Survey::with_depth(bucket, &found.point, Depth::All).await?;
     survey.check(&found.snapshot)?;
-    let keys = KeysOfPoint::new(found);
-    let inspect: Inspect<'_> = &|entries| keys.check(entries);
+    let keys = KeysOfPoint::new(&found.point, &found.snapshot, &found.key_fingerprints);
+    let inspect: Inspect<'_> = &|entries| match keys.first_missing(entries) {
+        // An operator knows no keys until a pod has answered.
+        Some(missing) if !found.key_fingerprints.is_empty() => {
+            Err(BackupError::Incomplete(missing.text))
+        }
+        _ => Ok(()),
+    };
     for tails in batches(&survey.tails, survey.tails.iter().map(|it| it.bytes)) {
         try_join_all(tails.iter().map(|tail| verify_tail(bucket, tail, inspect))).await?;
         progress(tails.iter().map(|tail| tail.bytes).sum());

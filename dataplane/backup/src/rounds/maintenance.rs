@@ -3,12 +3,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anabranch_domain::backup::BackupStatus;
+use anabranch_domain::backup::{BackupStatus, Point};
+use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::with_causes;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::{Backup, lock};
+use super::{Backup, Progress, lock};
 use crate::checker::Checker;
 use crate::collector::Collector;
 use crate::key_check::KeyCheck;
@@ -19,6 +20,8 @@ const COLLECTION_PAUSE_MIN: Duration = Duration::from_millis(500);
 const COLLECTION_PAUSE_MAX: Duration = Duration::from_hours(1);
 /// Expired chunks are looked for less often, because that takes a listing for each shard.
 const EXPIRY_PAUSE_MAX: Duration = Duration::from_hours(24);
+/// How long a round waits for the check of changed keys. The check between rounds has no such limit.
+const KEY_CHECK_WAIT: Duration = Duration::from_secs(5);
 
 impl Backup {
     pub(crate) fn collector(&self) -> Collector<'_> {
@@ -60,10 +63,38 @@ impl Backup {
             let newest = lock(&self.newest).clone();
             if let Some(known) = known.filter(|it| check.is_due(it))
                 && let Some((point, catalog)) = newest
-                && let Ok(missing) = check.run(&self.bucket, (&point, &catalog), known).await
             {
-                self.findings().missing_key = missing;
+                self.check_keys(&mut check, (&point, &catalog), known).await;
             }
+        }
+    }
+
+    /// Checks the previous point, so that already the first point without a key says that records need it.
+    pub(super) async fn check_changed_keys(&self, progress: &mut Progress, known: &[String]) {
+        if progress.key_fingerprints == known {
+            return;
+        }
+        progress.key_fingerprints = known.to_vec();
+        if let (Some(point), Some(catalog)) = (&progress.point, &progress.catalog) {
+            let mut check = KeyCheck::default();
+            let checking = self.check_keys(&mut check, (point, catalog), known.to_vec());
+            timeout(KEY_CHECK_WAIT, checking).await.unwrap_or_default();
+        }
+    }
+
+    async fn check_keys(
+        &self,
+        check: &mut KeyCheck,
+        checked: (&Point, &Snapshot),
+        known: Vec<String>,
+    ) {
+        let earlier = self.findings().missing_key_use.clone();
+        let found = check
+            .run(&self.bucket, checked, known.clone(), earlier)
+            .await;
+        let is_current = lock(&self.key_fingerprints).as_ref() == Some(&known);
+        if is_current && let Ok(missing) = found {
+            self.findings().set_missing_key(missing);
         }
     }
 

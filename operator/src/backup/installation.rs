@@ -46,6 +46,15 @@ pub(super) struct Observed {
 }
 
 impl Observed {
+    /// Makes the fingerprints those of the key file that the point gets. The pods load a changed Secret only later.
+    fn choose_keys(&mut self, name: &str, resources: &mut Resources) -> Result<(), String> {
+        let text = self.key_file_in_use(name, resources.secrets.key_file.take())?;
+        let keys = KeyFile::parse(&text, name.as_ref()).map_err(|it| with_causes(&it))?;
+        resources.key_fingerprints = keys.fingerprints();
+        resources.secrets.key_file = Some(text);
+        Ok(())
+    }
+
     /// The text with the keys in use, if the Secret `name` has `text`. Pods keep their keys after a bad edit.
     fn key_file_in_use(&mut self, name: &str, text: Option<String>) -> Result<String, String> {
         let in_use = self.key_fingerprints.as_ref();
@@ -165,8 +174,7 @@ impl Installation for ClusterInstallation {
             );
             resources.secrets = read.await.map_err(|it| with_causes(&it))?;
             if let Some(name) = &self.keys_secret {
-                let text = resources.secrets.key_file.take();
-                resources.secrets.key_file = Some(self.observed().key_file_in_use(name, text)?);
+                self.observed().choose_keys(name, &mut resources)?;
             }
         }
         Ok(resources)
@@ -295,6 +303,24 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_point_names_the_keys_of_its_key_file_while_the_pods_have_others() {
+        let of_pods = fingerprints(&key_file("A"));
+        let mut resources = Resources {
+            key_fingerprints: of_pods.iter().cloned().collect(),
+            ..Resources::default()
+        };
+        resources.secrets.key_file = Some(key_file("B"));
+        let mut observed = Observed {
+            key_fingerprints: Some(of_pods),
+            ..Observed::default()
+        };
+        observed.choose_keys("keys", &mut resources).unwrap();
+        assert_eq!(resources.secrets.key_file, Some(key_file("B")));
+        let named: BTreeSet<_> = resources.key_fingerprints.into_iter().collect();
+        assert_eq!(named, fingerprints(&key_file("B")));
     }
 
     #[test]

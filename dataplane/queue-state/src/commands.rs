@@ -83,8 +83,11 @@ struct Turn {
 /// A record that crashes its worker makes the rest of its batch return with it. Alone, each of these records succeeds or fails by
 /// itself.
 fn is_attempt_alone(take: &Take, attempt: u32) -> bool {
-    !take.is_dead
-        && (take.max_receive_count == Some(attempt) || attempt.is_multiple_of(ALONE_EVERY))
+    is_last_attempt(take, attempt) || (!take.is_dead && attempt.is_multiple_of(ALONE_EVERY))
+}
+
+fn is_last_attempt(take: &Take, attempt: u32) -> bool {
+    !take.is_dead && take.max_receive_count.is_some_and(|max| attempt >= max)
 }
 
 /// Takes records that have been delivered before, beginning with the one that has waited longest. Those with too many receives
@@ -102,8 +105,7 @@ fn take_returned(edit: &mut Edit<'_>, take: &Take, turn: Turn) -> Result<Vec<Tak
             let Some(slot) = slot.as_mut().filter(is_visible) else {
                 continue;
             };
-            let max = take.max_receive_count.filter(|_| !take.is_dead);
-            if max.is_some_and(|it| slot.receive_count >= it) {
+            if slot.had_last_attempt && is_last_attempt(take, slot.receive_count) {
                 slot.is_dead = true;
                 slot.land();
             } else {
@@ -132,6 +134,7 @@ fn take_returned(edit: &mut Edit<'_>, take: &Take, turn: Turn) -> Result<Vec<Tak
 fn deliver(slot: &mut Slot, at: (u32, u32, u64), take: &Take, now: u64) -> Taken {
     let (shard, epoch, ordinal) = at;
     slot.receive_count = slot.receive_count.saturating_add(1);
+    slot.had_last_attempt = is_last_attempt(take, slot.receive_count);
     (slot.received, slot.token) = (now, take.token);
     slot.due = now.saturating_add(take.visibility.min(FLIGHT_MAX_MS));
     Taken {
@@ -204,6 +207,7 @@ fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> O
 
 fn release(slot: &mut Slot, now: u64, due: u64) {
     slot.receive_count = slot.receive_count.saturating_sub(1);
+    slot.had_last_attempt = false;
     end_flight(slot, now, due);
 }
 

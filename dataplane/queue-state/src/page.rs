@@ -51,12 +51,17 @@ pub(crate) struct Slot {
     /// That of the last receive. Zero if its handle can no longer change the visibility.
     #[prost(fixed64, tag = 6)]
     pub(crate) token: u64,
+    /// Whether the last receive was the last attempt under the maximum of its time. Only then can the record become a dead letter,
+    /// so a lowered maximum still leaves it an attempt alone.
+    #[prost(bool, tag = 7)]
+    pub(crate) had_last_attempt: bool,
 }
 
 impl Slot {
     /// Makes the record visible, and forgets its last receive so that it shares a run with more neighbours.
     pub(crate) const fn land(&mut self) {
         (self.received, self.due, self.token) = (0, 0, 0);
+        self.had_last_attempt = false;
     }
 }
 

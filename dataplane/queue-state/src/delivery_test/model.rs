@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anabranch_domain::catalog::{QueueAttributes, UpdateQueue};
+use anabranch_domain::catalog::{DeadLetters, QueueAttributes, UpdateQueue};
 use anabranch_queues::{Delivery, Path, Settlement};
 use anabranch_store::entry::EntryFault;
 use tokio::time::Instant;
@@ -154,7 +154,8 @@ impl Model {
     }
 }
 
-async fn check(max_receive_count: Option<u32>) {
+/// `changed` is the maximum after the first attempts have failed.
+async fn check(max_receive_count: Option<u32>, changed: Option<u32>) {
     for (seed, limit) in (0..).zip([1, 3, 10, 10]) {
         println!("seed {seed}, limit {limit}");
         let attributes = QueueAttributes {
@@ -172,8 +173,16 @@ async fn check(max_receive_count: Option<u32>) {
         if seed < 3 {
             model.fail_first_attempts().await;
         }
+        if changed.is_some() {
+            model.fail_first_attempts().await;
+        }
+        model.world.cluster.apply(UpdateQueue {
+            id: QUEUE,
+            visibility_timeout_secs: None,
+            dead_letters: changed.map(DeadLetters::AfterReceives),
+        });
         model.check_good_records_are_processed().await;
-        if max_receive_count.is_some() {
+        if changed.or(max_receive_count).is_some() {
             model.check_the_others_become_dead_letters().await;
         }
     }
@@ -181,12 +190,19 @@ async fn check(max_receive_count: Option<u32>) {
 
 #[tokio::test(start_paused = true)]
 async fn good_records_are_delivered_without_dead_letters() {
-    check(None).await;
+    check(None, None).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_bad_records_become_dead_letters() {
     for max_receive_count in [2, 6, 9] {
-        check(Some(max_receive_count)).await;
+        check(Some(max_receive_count), None).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lowered_maximum_makes_no_good_record_a_dead_letter() {
+    for max_receive_count in [None, Some(6)] {
+        check(max_receive_count, Some(2)).await;
     }
 }

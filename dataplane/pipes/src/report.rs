@@ -246,6 +246,7 @@ impl PipeReport {
     }
 
     pub(crate) fn set_others(&self, others: &[(&str, Option<&ShareReport>)]) {
+        self.lock().recent_rejections.add_shares(others);
         let others = others
             .iter()
             .map(|(worker, it)| ((*worker).to_owned(), it.cloned()));
@@ -656,6 +657,19 @@ mod tests {
         tokio::time::advance(RATE_INTERVAL).await;
         assert_eq!(report.batch_time(), RATE_INTERVAL * 4);
         assert_eq!(report.health().rate.as_deref(), Some("25/s"));
+    }
+
+    #[test]
+    fn the_rejections_of_another_worker_count_once_and_outlast_it() {
+        let report = PipeReport::default();
+        let mut other = share(PipePhase::Running, "running");
+        for count in [Some(2), Some(2), Some(3), None, Some(1)] {
+            other.rejected_records = count;
+            report.set_others(&[("b", Some(&other))]);
+            report.set_others(&[("b", None)]);
+        }
+        report.set_others(&[]);
+        assert_eq!(report.lock().recent_rejections.count(), 4);
     }
 
     #[test]

@@ -11,8 +11,8 @@ use anabranch_consumers::PIPE_POSITIONS;
 pub(crate) use anabranch_wire::pipe_state::{COLUMNS, REPLAYED, REPLAYS};
 use anabranch_wire::pipe_state::{
     FILES, HEALTH, IDENTITIES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED,
-    PipeEntries, PipeLease, SHARES, SKIPPED, StoredPipeHealth, WINDOWS, WORKERS,
-    WritePipeStateInput, WritePipeStateOutput,
+    PipeEntries, PipeLease, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput,
+    WritePipeStateOutput,
 };
 use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::{Unreadable, decode};
@@ -118,7 +118,7 @@ pub(crate) struct Takeover<'a> {
     pub lease: &'a PipeLease,
     pub layout: Option<Layout>,
     pub uid: Option<&'a str>,
-    pub health: StoredPipeHealth,
+    pub health: Value,
 }
 
 /// Why it is not known how far a pipe is.

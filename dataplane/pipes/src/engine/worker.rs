@@ -207,7 +207,13 @@ impl Worker {
         // The owners of other pipes may wait for this worker.
         let shared = self.running.iter().filter(|(_, it)| !it.is_owner());
         let shared = shared.map(|(name, _)| (format!("{SHARES}{name}/{}", self.id), Value::Null));
-        let shared: PipeEntries = shared.collect();
+        let mut shared: PipeEntries = shared.collect();
+        for (name, running) in self.running.iter().filter(|(_, it)| it.is_owner()) {
+            let report = self.report(name);
+            if report.has_other_losses(self.seen.health.get(name)) {
+                shared.insert(format!("{HEALTH}{name}"), report.stored(&running.pipe));
+            }
+        }
         if !shared.is_empty() {
             let now = Some(self.services.now());
             self.state.beat(&self.group, &self.id, now, shared).await?;
@@ -449,7 +455,7 @@ impl Worker {
             } else if let Some(pipe) = pipes.get(name)
                 && (self.held.contains_key(name) || self.blocked.contains(name))
             {
-                let health = json!(report.stored(pipe));
+                let health = report.stored(pipe);
                 if self.seen.health.get(name) != Some(&health) {
                     entries.insert(format!("{HEALTH}{name}"), health);
                 }
@@ -484,7 +490,7 @@ impl Worker {
         report.stopping();
         if held.is_none() {
             report.stopped(None);
-            report.starts.resume(state.health.get(name));
+            report.resume(&pipe.stream, state.health.get(name));
         }
         if pipe.may_replace(uid) {
             report.warning(name, UNKNOWN_SCOPE);
@@ -520,8 +526,7 @@ impl Worker {
         let (name, state) = (&configured.pipe.name, &self.seen);
         let report = self.report(name);
         if share > Some(0) {
-            report.set_others(&[]);
-            report.stopped(None);
+            report.joined();
         }
         pass_on(state, name, workers, &report);
         let stop = CancellationToken::new();

@@ -1,12 +1,79 @@
 //! The entry `health/PIPE`, which the owner of a pipe stores for the status.
 
 use anabranch_wire::pipe_state::StoredPipeHealth;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
+use super::rejected::{RecentRejections, Tally};
 use super::{PipePhase, PipeReport};
 use crate::configured::ConfiguredPipe;
 
+/// The member of the entry that has its [`Losses`]. Only workers read it.
+const LOSSES: &str = "losses";
+
+/// The records that the status has to show after a restart too, and with another owner.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Losses {
+    rejected: Option<Tally>,
+    unreadable: Option<Tally>,
+}
+
+impl Losses {
+    fn of(entry: &Value) -> Self {
+        Self::deserialize(&entry[LOSSES]).unwrap_or_default()
+    }
+}
+
 impl PipeReport {
-    pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
+    pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> Value {
+        let mut entry = json!(self.stored_health(configured));
+        let losses = self.losses();
+        if losses != Losses::default() {
+            entry[LOSSES] = json!(losses);
+        }
+        entry
+    }
+
+    /// Whether the next owner would miss records that `entry` does not count.
+    pub(crate) fn has_other_losses(&self, entry: Option<&Value>) -> bool {
+        self.losses() != entry.map(Losses::of).unwrap_or_default()
+    }
+
+    /// Continues from the entry that the last owner has stored.
+    pub(crate) fn resume(&self, stream: &str, entry: Option<&Value>) {
+        self.starts.resume(entry);
+        let Some(entry) = entry else { return };
+        let losses = Losses::of(entry);
+        if let Some(tally) = losses.unreadable {
+            self.skipped.unreadable.recent().resume(tally);
+        }
+        let Some(tally) = losses.rejected else { return };
+        self.reads(stream);
+        let mut facts = self.lock();
+        facts.recent_rejections.resume(tally);
+        if entry["stream"] == stream
+            && let Some(line) = entry["lastError"].as_str()
+        {
+            facts.last_error.resume(line);
+        }
+    }
+
+    /// Notes that this worker begins to run a share. The owner has counted its earlier rejections.
+    pub(crate) fn joined(&self) {
+        self.set_others(&[]);
+        self.stopped(None);
+        self.lock().recent_rejections = RecentRejections::default();
+    }
+
+    fn losses(&self) -> Losses {
+        let rejected = self.lock().recent_rejections.tally();
+        Losses {
+            rejected,
+            unreadable: self.skipped.unreadable.recent().tally(),
+        }
+    }
+
+    fn stored_health(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
         let pipe = &configured.pipe;
         let health = self.health_in(&pipe.stream);
         StoredPipeHealth {
@@ -20,16 +87,9 @@ impl PipeReport {
             blocked: health.blocked,
             unmapped: health.unmapped_fields,
             starts: self.starts.of(pipe),
-            rejected_records: self.rejected_records(),
+            rejected_records: self.lock().recent_rejections.count(),
             has_dead_letters: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             batch_window_seconds: pipe.batch.window.as_secs(),
         }
-    }
-
-    fn rejected_records(&self) -> u64 {
-        let facts = self.lock();
-        let shares = facts.others.iter().filter_map(|(_, share)| share.as_ref());
-        let of_others: u64 = shares.filter_map(|it| it.rejected_records).sum();
-        facts.recent_rejections.count() + of_others
     }
 }

@@ -45,6 +45,20 @@ impl LastError {
         Some(format!("{}: {}", rfc3339(entry.since), entry.text))
     }
 
+    /// Continues from a result of [`Self::line`], unless there is an error already.
+    pub(super) fn resume(&mut self, line: &str) {
+        if self.0.is_none()
+            && let Some((since, text)) = line.split_once(": ")
+            && let Ok(since) = since.parse::<jiff::Timestamp>()
+        {
+            self.0 = Some(Entry {
+                since: since.into(),
+                text: text.to_owned(),
+                shown_min: ERROR_SHOWN_MIN,
+            });
+        }
+    }
+
     fn replace(&mut self, text: &str, shown_min: Duration) -> bool {
         let is_new = self.0.as_ref().is_none_or(|it| it.text != text);
         if is_new {

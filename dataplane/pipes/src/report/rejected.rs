@@ -1,8 +1,13 @@
-//! The records that a pipe has lately dead-lettered or discarded, for the warning in its status.
+//! The records that a pipe has lately not delivered, for the warning in its status.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+
+use crate::stored::ShareReport;
 
 /// The warning ends this long after the last record, as the alert `AnabranchPipeDeadLetters` does.
 const SHOWN_FOR: Duration = Duration::from_mins(15);
@@ -10,21 +15,61 @@ const SHOWN_FOR: Duration = Duration::from_mins(15);
 /// Counts the records since the last time without any for [`SHOWN_FOR`].
 #[derive(Debug, Default)]
 pub(super) struct RecentRejections {
+    tally: Tally,
+    shown_until: Option<Instant>,
+    /// The counts of the pipe's other workers that `tally` includes.
+    of_others: BTreeMap<String, u64>,
+}
+
+/// A count in the form in which the next owner of the pipe gets it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Tally {
     records: u64,
-    last: Option<Instant>,
+    /// The time of the last record, in seconds since 1970.
+    last: i64,
 }
 
 impl RecentRejections {
     pub(super) fn add(&mut self, records: u64) {
-        self.records = self.count() + records;
-        self.last = Some(Instant::now());
+        self.tally = Tally {
+            records: self.count().saturating_add(records),
+            last: Timestamp::now().as_second(),
+        };
+        self.shown_until = Some(Instant::now() + SHOWN_FOR);
+    }
+
+    /// Adds what the other workers have counted since their last reports, so that it outlasts them.
+    pub(super) fn add_shares(&mut self, others: &[(&str, Option<&ShareReport>)]) {
+        let mut before = std::mem::take(&mut self.of_others);
+        for (worker, share) in others {
+            let included = before.remove(*worker).unwrap_or(0);
+            let count = share.map_or(included, |it| it.rejected_records.unwrap_or(0));
+            // A lower count has started again.
+            let new = count.checked_sub(included).unwrap_or(count);
+            if new > 0 {
+                self.add(new);
+            }
+            self.of_others.insert((*worker).to_owned(), count);
+        }
+    }
+
+    /// Continues from the count of the last owner, for the rest of its time.
+    pub(super) fn resume(&mut self, tally: Tally) {
+        let age = Timestamp::now().as_second().saturating_sub(tally.last);
+        let left = SHOWN_FOR.saturating_sub(Duration::from_secs(age.try_into().unwrap_or(0)));
+        if !left.is_zero() && tally.records >= self.count() {
+            self.tally = tally;
+            self.shown_until = Some(Instant::now() + left);
+        }
+    }
+
+    pub(super) fn tally(&self) -> Option<Tally> {
+        let is_shown = self.shown_until.is_some_and(|it| Instant::now() < it);
+        is_shown.then_some(self.tally)
     }
 
     pub(super) fn count(&self) -> u64 {
-        match self.last {
-            Some(last) if last.elapsed() < SHOWN_FOR => self.records,
-            _ => 0,
-        }
+        self.tally().map_or(0, |it| it.records)
     }
 }
 
@@ -46,5 +91,15 @@ mod tests {
         assert_eq!(recent.count(), 0);
         recent.add(1);
         assert_eq!(recent.count(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_next_owner_shows_the_count_for_the_rest_of_its_time() {
+        let mut recent = RecentRejections::default();
+        let last = Timestamp::now().as_second() - SHOWN_FOR.as_secs().cast_signed() / 2;
+        recent.resume(Tally { records: 2, last });
+        assert_eq!(recent.count(), 2);
+        advance(SHOWN_FOR / 2).await;
+        assert_eq!(recent.count(), 0);
     }
 }

@@ -2,6 +2,9 @@
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use super::rejected::RecentRejections;
 
 #[derive(Debug, Default)]
 pub struct SkippedRecords {
@@ -11,21 +14,33 @@ pub struct SkippedRecords {
     pub misrouted: Count,
 }
 
-/// A number of records in this worker, since the start of the process.
+/// A number of records.
 #[derive(Debug, Default)]
-pub struct Count(AtomicU64);
+pub struct Count {
+    total: AtomicU64,
+    /// It can include those of the pipe's last owner.
+    recent: Mutex<RecentRejections>,
+}
 
 impl Count {
     pub(crate) fn add(&self, records: u64) {
-        self.0.fetch_add(records, Relaxed);
+        if records > 0 {
+            self.total.fetch_add(records, Relaxed);
+            self.recent().add(records);
+        }
     }
 
+    /// Those in this worker, since the start of the process.
     pub fn total(&self) -> u64 {
-        self.0.load(Relaxed)
+        self.total.load(Relaxed)
+    }
+
+    pub(super) fn recent(&self) -> MutexGuard<'_, RecentRejections> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn in_words(&self) -> Option<String> {
-        match self.total() {
+        match self.total().max(self.recent().count()) {
             0 => None,
             1 => Some("1 record".to_owned()),
             total => Some(format!("{total} records")),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
-from pipes.stand_ins import StandIn, manifests, put
+from pipes.stand_ins import StandIn, dead_letters_to, manifests, put
 from pipes.test_catalog import apply, create
 from pipes.test_control import anabranch
 from pipes.test_formats import listed
@@ -11,8 +11,10 @@ from pipes.workers import call
 
 import pytest
 
-from harness.kinesis import eventually
+from harness.kinesis import eventually, read_all
 from harness.server import Server
+
+FILTER = [{"data": {"id": [{"exists": True}]}}]
 
 
 @pytest.mark.parametrize(("more", "fate"), [({}, "discarded"), ({"onFailure": {"stream": "failures"}}, "dead-lettered")])
@@ -27,6 +29,39 @@ def test_rejected_records_are_a_warning(more, fate):
         assert listed(server, "orders")["Level"] == "Warning"
         assert f"Pipe orders: {state}." in anabranch(server, "status")
         assert "no such customer" in anabranch(server, "status", "orders")
+
+
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_losses_are_shown_after_a_restart(end):
+    target = StandIn(lambda _: (400, {}, "no such customer"))
+    with closing(target), Server() as server:
+        kinesis = create(server, "orders")
+        put(kinesis, "orders", "text", {"id": 1}, {"id": 2})
+        spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
+        apply(server, manifests({"orders": spec}))
+        state = "running, but 2 records were recently discarded"
+        eventually(lambda: listed(server, "orders")["State"] == state, what="the warning")
+        last = read_all(kinesis, "orders", "shardId-000000000000", at_least=3)[-1]["SequenceNumber"]
+        eventually(lambda: last in str(call(server, "ListPipeState", Prefixes=["position/"])), what="the stored position")
+        getattr(server, end)()
+        server.start()
+        put(kinesis, "orders", {"id": 3})
+        state = "running, but 3 records were recently discarded"
+        eventually(lambda: listed(server, "orders")["State"] == state, seconds=60, what="the count of both runs")
+        assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
+
+
+def test_a_replay_counts_what_the_filter_cannot_read():
+    target = StandIn(lambda _: (200, {}, ""))
+    with closing(target), Server() as server:
+        put(create(server, "orders", "failures"), "orders", "text")
+        spec = {"from": "TrimHorizon", "filter": FILTER, "to": {"webhook": {"url": target.url}}, **dead_letters_to("failures")}
+        apply(server, manifests({"orders": {**spec, "decode": "CloudWatchLogs"}}))
+        eventually(lambda: "1 record was recently dead-lettered" in listed(server, "orders")["State"], what="the dead letter")
+        apply(server, manifests({"orders": {**spec, "decode": "Json", "batch": {"window": "2s"}}}))
+        eventually(lambda: 'anabranch_pipe_batch_window_seconds{pipe="orders"} 2\n' in server.metrics(), what="the new spec")
+        assert anabranch(server, "pipe", "replay", "--pipe", "orders").startswith("0 records delivered")
+        assert 'anabranch_pipe_records_unreadable_total{pipe="orders"} 1\n' in server.metrics()
 
 
 def test_the_batch_window_is_a_metric_for_the_alert_on_lag():

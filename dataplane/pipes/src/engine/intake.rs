@@ -153,8 +153,8 @@ impl Intake {
         pieces.collect()
     }
 
-    /// The user records in a dead letter that could not be decoded.
-    pub(crate) fn split_again(&self, record: &UserRecord) -> Vec<Decoded> {
+    /// The user records in a dead letter that could not be decoded. Adds those that the filter cannot read to `unreadable`.
+    pub(crate) fn split_again(&self, record: &UserRecord, unreadable: &mut u64) -> Vec<Decoded> {
         let Some(decoder) = self.decoder else {
             return vec![record.clone().into()];
         };
@@ -166,8 +166,11 @@ impl Intake {
             },
             error,
         });
-        let matching =
-            pieces.filter(|it| it.error.is_some() || self.judge(&it.record) == Some(true));
+        let mut passes = |verdict: Option<bool>| {
+            *unreadable += u64::from(verdict.is_none());
+            verdict == Some(true)
+        };
+        let matching = pieces.filter(|it| it.error.is_some() || passes(self.judge(&it.record)));
         matching.collect()
     }
 

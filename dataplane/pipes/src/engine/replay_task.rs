@@ -180,7 +180,9 @@ async fn store(run: &Run) -> Result<(), Stop> {
 impl Sender<'_> {
     async fn send(&mut self, progress: StoredProgress, incomplete: &mut u64) -> Result<(), Stop> {
         self.resume(progress).await?;
+        let mut is_first_read = true;
         loop {
+            let mut unreadable = 0;
             let mut window = Window::new(&self.bounds, WINDOW_BYTES_MAX);
             let time = self.order.from..self.order.until;
             let mut letters = self.letters.read(&self.run.source.pipe, time);
@@ -191,8 +193,12 @@ impl Sender<'_> {
                 {
                     *incomplete += 1;
                 } else {
-                    window.add(decode(&self.run, letter));
+                    window.add(decode(&self.run, letter, &mut unreadable));
                 }
+            }
+            // Each window reads all dead letters.
+            if std::mem::take(&mut is_first_read) {
+                self.run.report.skipped.unreadable.add(unreadable);
             }
             let next = window.next_shard();
             let mut shards = window.into_shards(self.run.outputs.transform.is_some());
@@ -211,7 +217,7 @@ impl Sender<'_> {
         let time = self.order.until..self.run.services.now() + CLOCK_MARGIN;
         let mut letters = self.letters.read(&self.run.source.pipe, time);
         while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
-            remove(shards, &decode(&self.run, letter));
+            remove(shards, &decode(&self.run, letter, &mut 0));
         }
         Ok(())
     }
@@ -322,14 +328,15 @@ impl Sender<'_> {
     }
 }
 
-fn decode(run: &Run, DeadLetter { records, stage, .. }: DeadLetter) -> Vec<Decoded> {
+fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
+    let DeadLetter { records, stage, .. } = letter;
     let decoded = records.into_iter().flat_map(|record| {
         if stage.is_decoded {
             vec![record.into()]
         } else if stage.is_transformed {
             run.intake.split_transformed(&record, record.data.clone())
         } else {
-            run.intake.split_again(&record)
+            run.intake.split_again(&record, unreadable)
         }
     });
     let mut decoded: Vec<Decoded> = decoded.collect();

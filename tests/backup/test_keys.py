@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import subprocess
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from backup.test_restore import recovery_key
 from backup.test_status import overview
 from harness import credentials
 from harness import kinesis as k
+from harness.server import binary
 
 KEY = {"StreamName": STREAM, "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
 DROPPED = "no recovery key any more"
@@ -168,6 +170,58 @@ def test_no_point_is_called_good_after_the_key_of_recent_records_was_replaced(si
     site.back_up()
     site.lose_server()
     assert read(site.recover(*recovery)) == [b"plain", b"secret"]
+
+
+def test_a_removed_key_of_records_in_the_middle_of_a_chunk_is_reported_until_it_is_back(site: Site) -> None:
+    first, middle, last = (base64.b64encode(os.urandom(32)).decode() for _ in range(3))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {first}")
+    flags = ("--encryption-keys", str(keys), *recovery_key(site))
+    put_encrypted(site.start(*flags))
+    # Each large record fills a block of the chunk.
+    for default, retired in [(middle, first), (last, f"{first}, {middle}")]:
+        put(k.client(site.server), os.urandom(600_000))
+        keys.write_text(f"default: {default}\nretired: [{retired}]")
+        restart(site, *flags)
+    kinesis = k.client(site.server)
+    put(kinesis, os.urandom(600_000))
+    close_first_shard(site, kinesis)
+    site.back_up()
+    site.run("backup", "status", site.url)
+
+    assert site.server.stop() == 0
+    keys.write_text(f"default: {last}\nretired: [{first}]")
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    assert site.server.stop() == 0
+    site.run("backup", "status", site.url, code=3)
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    k.eventually(lambda: MISSING in overview(site), what="the removed key, after a restart")
+    assert site.server.stop() == 0
+    assert MISSING in site.run("backup", "status", site.url, code=3).stdout
+
+    keys.write_text(f"default: {last}\nretired: [{first}, {middle}]")
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    site.back_up()
+    site.run("backup", "status", site.url)
+
+
+def test_the_backup_is_good_again_after_the_removal_of_an_unused_key(site: Site) -> None:
+    used, unused = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {used}\nretired: [{unused}]")
+    flags = ("--encryption-keys", str(keys), *recovery_key(site))
+    kinesis = site.start(*flags)
+    put_encrypted(kinesis)
+    close_first_shard(site, kinesis)
+    keys.write_text(f"default: {used}")
+    restart(site, *flags)
+
+    def is_good() -> bool:
+        site.back_up()
+        command = [binary(), "backup", "status", site.url]
+        return subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0
+
+    k.eventually(is_good, what="the end of the search")
 
 
 def test_a_bad_edit_of_the_access_keys_does_not_reach_the_backup(site: Site) -> None:

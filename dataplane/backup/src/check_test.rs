@@ -3,13 +3,16 @@
 use std::ops::Range;
 
 use anabranch_bucket::{Backend, BucketError, Listed, Operation};
+use anabranch_domain::Record;
 use anabranch_domain::backup::{FullCheck, Point};
 use anabranch_domain::tiering::ChunkName;
+use anabranch_store::entry::{BatchBuilder, RecordKey};
 use bytes::Bytes;
 
 use super::*;
 use crate::findings::Findings;
 use crate::key_check::KeyCheck;
+use crate::key_removal::KeyRemoval;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
 const START: Timestamp = Timestamp::from_secs(1_700_000_000);
@@ -581,4 +584,76 @@ async fn an_interrupted_key_check_continues_where_it_stopped() {
     let interrupted = tokio::time::timeout(in_the_third_listing, checking).await;
     assert!(interrupted.is_err());
     assert_eq!(check_keys(&site, &mut check, "old").await, (true, 2));
+}
+
+fn fingerprint_of(secret: u8) -> String {
+    RecordKey::new([secret; 32]).fingerprint().to_string()
+}
+
+/// Appends a chunk with one encrypted record to the third shard.
+fn add_encrypted_chunk(site: &mut Chunked, secret: u8) -> ChunkName {
+    let shard = chunk(2, 0).shard;
+    let names = site.backend.0.objects().into_keys();
+    let index = names.filter(|it| it.starts_with("shards/")).count() as u64;
+    let mut batch = BatchBuilder::encrypted(0, Arc::new(RecordKey::new([secret; 32])));
+    let record = Record {
+        partition_key: Some("key".into()),
+        explicit_hash_key: None,
+        data: vec![secret].into(),
+    };
+    batch.push(&record).expect("it fits");
+    let place = EntryPosition {
+        first_ordinal: index,
+        time: START,
+        phase: ShardPhase::Open,
+        epoch: 0,
+    };
+    let position = Position {
+        index,
+        ..Position::default()
+    };
+    let (entry, _) = batch.finish(shard, place).place_as_entry(shard, position);
+    let (name, bytes) = build_chunk(&[entry], None);
+    site.backend.0.insert(&name.to_string(), bytes);
+    site.point.shards.get_mut(&shard).unwrap().end_index = name.end_index;
+    name
+}
+
+#[tokio::test]
+async fn a_full_key_check_finds_a_key_in_the_middle_of_a_shard_behind_a_damaged_chunk() {
+    let (mut site, _) = encrypted_site();
+    let chunks = [1, 1, 2, 3].map(|secret| add_encrypted_chunk(&mut site, secret));
+    let zeros = vec![0_u8; usize::try_from(chunks[1].bytes).unwrap()];
+    site.backend.0.insert(&chunks[1].to_string(), zeros.into());
+    let newest = (&site.point, &site.catalog);
+    let without_middle = [1, 3].map(fingerprint_of).to_vec();
+
+    let mut sample = KeyCheck::default();
+    let found = sample
+        .run(&site.bucket, newest, without_middle.clone(), None)
+        .await;
+    assert!(found.unwrap().is_none());
+
+    let mut full = KeyCheck::full();
+    let found = full.run(&site.bucket, newest, without_middle, None).await;
+    assert!(found.unwrap().unwrap().text.contains(&fingerprint_of(2)));
+    let all = [1, 2, 3].map(fingerprint_of).to_vec();
+    let found = full.run(&site.bucket, newest, all, None).await;
+    assert!(found.unwrap().is_none());
+}
+
+#[test]
+fn a_removed_key_is_checked_with_a_later_complete_point_unless_it_is_back() {
+    let mut point = Chunked::new(&[]).point;
+    let keys = [1, 2].map(fingerprint_of);
+    let mut removal = KeyRemoval::default();
+    removal.note_change(&keys, &keys[..1], 5);
+    point.name.round = 5;
+    assert!(!removal.can_be_checked_with(&point));
+    point.name.round = 9;
+    assert!(removal.can_be_checked_with(&point));
+    point.behind.insert(chunk(0, 0).shard);
+    assert!(!removal.can_be_checked_with(&point));
+    removal.note_change(&keys[..1], &keys, 6);
+    assert!(removal.keys.is_empty());
 }

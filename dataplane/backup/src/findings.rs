@@ -6,6 +6,7 @@ use anabranch_domain::backup::{BackupStatus, FullCheck};
 use anabranch_domain::{ShardUid, StreamUid};
 
 use crate::key_check::{KeyUse, MissingKey};
+use crate::key_removal::KeyRemoval;
 
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
@@ -19,6 +20,7 @@ pub(crate) struct Findings {
     pub missing_key: Option<String>,
     /// An entry that needs the missing key.
     pub missing_key_use: Option<KeyUse>,
+    pub key_removal: KeyRemoval,
     pub rolled_back: BTreeSet<StreamUid>,
 }
 

@@ -1,12 +1,12 @@
 //! Looks for records in the bucket whose key the installation lacks.
 //!
-//! It reads the entries that only tails have, and one block at each end of a shard's chunks. A key that was removed too early shows at
-//! the oldest records, and a new key file at the newest. Only a read finds the others.
+//! It reads the entries that only tails have, and then the chunks. A sample reads one block at each end of a shard's chunks: a key that
+//! was removed too early mostly shows at the oldest records, and a new key file at the newest. A full check reads all blocks.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_bucket::{Bucket, BucketError, CHUNKS_PAGE};
+use anabranch_bucket::{Block, Bucket, BucketError, CHUNKS_PAGE};
 use anabranch_domain::backup::Point;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::retention::trim_horizon;
@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::warn;
 
+use crate::key_removal::describe_unchecked;
 use crate::restore::Found;
 use crate::tail_reads::needed_entries;
 use crate::{BackupError, Survey};
@@ -63,8 +64,18 @@ pub(crate) struct MissingKey {
     pub needed_by: KeyUse,
 }
 
+/// Which blocks of a shard's chunks a check reads.
+#[derive(Clone, Copy, Default)]
+enum Extent {
+    #[default]
+    Ends,
+    All,
+}
+
+/// The default is a sample.
 #[derive(Default)]
 pub(crate) struct KeyCheck {
+    extent: Extent,
     /// The fingerprints that the last check had, and when the next one is due.
     last: Option<(Vec<String>, Instant)>,
     /// Where the last check has met a problem. With the same keys, the next one continues there, because requests cost money.
@@ -72,6 +83,13 @@ pub(crate) struct KeyCheck {
 }
 
 impl KeyCheck {
+    pub(crate) fn full() -> Self {
+        Self {
+            extent: Extent::All,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn is_due(&self, known: &[String]) -> bool {
         let last = self.last.as_ref();
         last.is_none_or(|(keys, due)| keys != known || *due <= Instant::now())
@@ -91,7 +109,17 @@ impl KeyCheck {
         let remaining = earlier.and_then(|it| KeysOfPoint::new(point, catalog, &known).lack(it));
         let found = match remaining {
             Some(missing) => Ok(Some(missing)),
-            None => missing_key(bucket, point, catalog, &known, &mut self.stopped_at).await,
+            None => {
+                missing_key(
+                    bucket,
+                    point,
+                    catalog,
+                    &known,
+                    self.extent,
+                    &mut self.stopped_at,
+                )
+                .await
+            }
         };
         if let Err(error) = &found {
             let error = with_causes(error);
@@ -132,8 +160,19 @@ pub async fn still_missing_key(
         return Ok(Some(finding.clone()));
     }
     // The finding names only the first key that was missing.
-    let missing = missing_key(bucket, &found.point, &found.snapshot, known, &mut None).await?;
-    Ok(missing.map(|it| it.text))
+    let missing = missing_key(
+        bucket,
+        &found.point,
+        &found.snapshot,
+        known,
+        Extent::Ends,
+        &mut None,
+    )
+    .await?;
+    // A restore does not wait for a full check.
+    let unchecked = found.removed_keys.iter().find(|it| !known.contains(it));
+    let unchecked = unchecked.map(|it| describe_unchecked(it));
+    Ok(missing.map(|it| it.text).or(unchecked))
 }
 
 /// Compares the entries of a point with a list of keys.
@@ -180,6 +219,7 @@ async fn missing_key(
     point: &Point,
     catalog: &Snapshot,
     known: &[String],
+    extent: Extent,
     place: &mut Option<ShardUid>,
 ) -> Result<Option<MissingKey>, BackupError> {
     // Tails come first, because their entries may move into chunks meanwhile.
@@ -188,7 +228,7 @@ async fn missing_key(
     {
         return Ok(Some(missing));
     }
-    Ok(missing_in_chunks(bucket, point, catalog, known, place).await?)
+    Ok(missing_in_chunks(bucket, point, catalog, known, extent, place).await?)
 }
 
 async fn missing_in_tails(
@@ -224,8 +264,10 @@ async fn missing_in_chunks(
     point: &Point,
     catalog: &Snapshot,
     known: &[String],
+    extent: Extent,
     place: &mut Option<ShardUid>,
 ) -> Result<Option<MissingKey>, BucketError> {
+    let keys = KeysOfPoint::new(point, catalog, known);
     let mut shards = Vec::new();
     for stream in encrypted_streams(point, catalog) {
         shards.extend(stream.shards.values().map(|shard| (stream, shard.uid)));
@@ -237,17 +279,77 @@ async fn missing_in_chunks(
         };
         *place = Some(shard);
         let horizon = trim_horizon(point.stopped_at(), stream.retention_hours);
-        let keys = match keys_at_ends(bucket, shard, span, horizon.max(span.expired_before)).await {
-            // The check for lost objects reports that, or a read.
-            Err(error) if error.is_damage() => continue,
-            keys => keys?,
+        let since = horizon.max(span.expired_before);
+        let missing = match extent {
+            Extent::Ends => {
+                let used = unless_damaged(keys_at_ends(bucket, shard, span, since).await)?;
+                let mut used = used.into_iter().flatten();
+                let unknown = used.find(|it| !known.contains(&it.key));
+                unknown.map(|it| describe(it, stream))
+            }
+            Extent::All => Box::pin(missing_in_blocks(bucket, &keys, shard, span, since)).await?,
         };
-        if let Some(key) = keys.into_iter().find(|it| !known.contains(&it.key)) {
-            return Ok(Some(describe(key, stream)));
+        if missing.is_some() {
+            return Ok(missing);
         }
     }
     *place = None;
     Ok(None)
+}
+
+/// The check for lost objects reports damage, or a read does.
+fn unless_damaged<T>(read: Result<T, BucketError>) -> Result<Option<T>, BucketError> {
+    match read {
+        Err(error) if error.is_damage() => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+/// Reads each block with records that arrived from `since` on. Holds one listing and one block at a time.
+async fn missing_in_blocks(
+    bucket: &Bucket,
+    keys: &KeysOfPoint<'_>,
+    shard: ShardUid,
+    span: &ShardEnd,
+    since: Timestamp,
+) -> Result<Option<MissingKey>, BucketError> {
+    let mut from = span.start_index;
+    while from < span.end_index {
+        let mut page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
+        from = (page.get(CHUNKS_PAGE - 1)).map_or(span.end_index, |it| it.end_index);
+        page.retain(|it| has_records(it, span, since));
+        for chunk in &page {
+            let name = chunk.to_string();
+            let blocks = unless_damaged(blocks_with_records(bucket, chunk, since).await)?;
+            for block in blocks.unwrap_or_default() {
+                let Some(read) = unless_damaged(bucket.get_block(&name, &block).await)? else {
+                    continue;
+                };
+                let entries: Vec<Entry> = read.all().filter_map(Result::ok).collect();
+                if let Some(missing) = keys.first_missing(&entries) {
+                    return Ok(Some(missing));
+                }
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Whether `chunk` may have records of `span` that arrived from `since` on.
+fn has_records(chunk: &ChunkName, span: &ShardEnd, since: Timestamp) -> bool {
+    chunk.next_ordinal > chunk.first_ordinal
+        && chunk.last_time >= since
+        && chunk.first_index < span.end_index
+}
+
+async fn blocks_with_records(
+    bucket: &Bucket,
+    chunk: &ChunkName,
+    since: Timestamp,
+) -> Result<Vec<Block>, BucketError> {
+    let mut blocks = bucket.chunk_footer(chunk).await?.blocks;
+    blocks.retain(|it| it.next_ordinal > it.first_ordinal && it.last_time >= since);
+    Ok(blocks)
 }
 
 /// The encrypted entries in the first and the last block with records that arrived from `since` on.
@@ -261,8 +363,7 @@ async fn keys_at_ends(
     let mut keys = Vec::new();
     for (chunk, is_first) in [(chunks.first(), true), (chunks.last(), false)] {
         let Some(chunk) = chunk else { continue };
-        let mut blocks = bucket.chunk_footer(chunk).await?.blocks;
-        blocks.retain(|it| it.next_ordinal > it.first_ordinal && it.last_time >= since);
+        let blocks = blocks_with_records(bucket, chunk, since).await?;
         let block = if is_first {
             blocks.first()
         } else {
@@ -290,11 +391,7 @@ async fn chunks_at_ends(
         let page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
         let full = page.get(CHUNKS_PAGE - 1);
         from = full.map_or(span.end_index, |it| it.end_index);
-        chunks.extend(page.into_iter().filter(|it| {
-            it.next_ordinal > it.first_ordinal
-                && it.last_time >= since
-                && it.first_index < span.end_index
-        }));
+        chunks.extend(page.into_iter().filter(|it| has_records(it, span, since)));
         if !chunks.is_empty() {
             from = from.max(span.end_index.saturating_sub(LAST_ENTRIES));
         }

@@ -28,6 +28,7 @@ mod holds;
 mod inline_credentials;
 mod installation;
 mod key_check;
+mod key_removal;
 mod lost_shards;
 mod metrics;
 #[cfg(test)]

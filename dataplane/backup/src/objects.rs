@@ -4,6 +4,7 @@
 //! "ANBK" ‖ version u8 = 1 ‖ crc32c u32 (big-endian, of the object's name and the rest) ‖ JSON, compressed with zstd in one or more frames
 //! ```
 
+use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::ops::Range;
 
@@ -56,6 +57,9 @@ pub(crate) struct CatalogObject {
     /// An entry that needs that key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_key_use: Option<KeyUse>,
+    /// The fingerprints of removed keys that records may still need.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_keys: BTreeSet<String>,
     /// The restore window of the writer. Release 0.3 does not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_millis: Option<u64>,

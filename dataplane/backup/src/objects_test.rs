@@ -107,6 +107,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         withheld_pipes: Vec::new(),
         missing_key: None,
         missing_key_use: None,
+        removed_keys: BTreeSet::new(),
         window_millis: None,
     };
     let bytes = golden("catalog", &encode("catalogs/x", &object));
@@ -132,6 +133,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         withheld_pipes: vec!["hook".to_owned()],
         missing_key: None,
         missing_key_use: None,
+        removed_keys: BTreeSet::new(),
         window_millis: None,
     };
     let bytes = golden("catalog_with_withheld_pipe", &encode("catalogs/x", &object));

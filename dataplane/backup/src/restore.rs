@@ -3,7 +3,7 @@
 //! A restore finds a point, turns its tails into chunks, and only then takes the prefix over. So one that fails leaves the owner
 //! running. The chunks are harmless to it: they have committed entries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anabranch_bucket::{Bucket, build_chunk};
@@ -18,6 +18,7 @@ use serde_json::Value;
 pub use crate::holds::{held_point, hold};
 use crate::key_check::encrypted_streams;
 pub use crate::key_check::still_missing_key;
+use crate::key_removal::describe_unchecked;
 pub use crate::lost_shards::record_lost_shards;
 use crate::objects::{self, CatalogObject};
 use crate::secrets::unsaved_secrets;
@@ -50,8 +51,10 @@ pub struct Found {
     pub secrets: Option<Secrets>,
     /// The pipes that `manifests` lacks, because they have credentials.
     pub withheld_pipes: Vec<String>,
-    /// Which key of records in the bucket the writer of the point lacked.
+    /// Which key of records in the bucket the writer of the point lacked, or may have lacked.
     pub missing_key: Option<String>,
+    /// The fingerprints of removed keys that records may still need.
+    pub removed_keys: BTreeSet<String>,
     /// The restore window of that writer, if it has stored it.
     pub window: Option<Duration>,
 }
@@ -159,8 +162,13 @@ pub async fn open(
         object.manifests.extend_from_slice(&secrets.manifests);
         object.withheld_pipes.clear();
     }
+    let snapshot = object.snapshot(&point.catalog)?;
+    if encrypted_streams(&point, &snapshot).next().is_none() {
+        object.removed_keys.clear();
+    }
+    let unchecked = object.removed_keys.first().map(|it| describe_unchecked(it));
     Ok(Found {
-        snapshot: object.snapshot(&point.catalog)?,
+        snapshot,
         point,
         manifests: object.manifests,
         key_fingerprints: object.key_fingerprints,
@@ -168,7 +176,8 @@ pub async fn open(
         had_secrets: object.secrets_until.is_some(),
         secrets,
         withheld_pipes: object.withheld_pipes,
-        missing_key: object.missing_key,
+        missing_key: object.missing_key.or(unchecked),
+        removed_keys: object.removed_keys,
         window: object.window_millis.map(Duration::from_millis),
     })
 }

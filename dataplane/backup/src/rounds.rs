@@ -1,6 +1,6 @@
 //! Writes a restore point in each round. [`anabranch_domain::backup::RoundSpans`] has the order and its reasons.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -89,6 +89,8 @@ struct Progress {
     uploaded: Option<(String, Arc<Snapshot>, Resources)>,
     /// The finding that `uploaded` has.
     missing_key: Option<String>,
+    /// The removed keys that `uploaded` has.
+    removed_keys: BTreeSet<String>,
     /// Of the keys of the last round that knew them, or else of `point`.
     key_fingerprints: Vec<String>,
     /// Whether `point` has secrets.
@@ -316,12 +318,12 @@ impl Backup {
         let of_tails = objects::last_tail_round(&self.bucket, self.claim.generation).await?;
         progress.round = progress.round.max(of_tails.unwrap_or(0));
         let Some(newest) = newest else {
-            if progress.has_history && self.options.recovery_key.is_none() {
-                progress.secrets_until = match self.secrets_of_predecessor().await {
-                    Err(BackupError::UnknownVersion { .. }) => None,
-                    Err(error) if error.is_loss() => None,
-                    time => time?,
-                };
+            if progress.has_history {
+                match self.inherit_from_predecessor(&mut progress).await {
+                    Err(BackupError::UnknownVersion { .. }) => {}
+                    Err(error) if error.is_loss() => {}
+                    inherited => inherited?,
+                }
             }
             return Ok(progress);
         };
@@ -341,9 +343,7 @@ impl Backup {
         if let Ok(object) = &read {
             progress.has_secrets = object.secrets.is_some();
             progress.secrets_until = secrets_until(&point, object);
-            progress
-                .key_fingerprints
-                .clone_from(&object.key_fingerprints);
+            self.inherit_keys(&mut progress, object);
             if object.missing_key.is_some() {
                 let mut findings = self.findings();
                 findings.missing_key.clone_from(&object.missing_key);
@@ -360,14 +360,26 @@ impl Backup {
         Ok(progress)
     }
 
-    /// As [`secrets_until`], for the newest point of an earlier owner.
-    async fn secrets_of_predecessor(&self) -> Result<Option<Timestamp>, BackupError> {
+    /// Takes over what the newest point of an earlier owner says about secrets and keys.
+    async fn inherit_from_predecessor(&self, progress: &mut Progress) -> Result<(), BackupError> {
         let Some(name) = objects::newest_point(&self.bucket).await? else {
-            return Ok(None);
+            return Ok(());
         };
         let point = objects::read_point(&self.bucket, name).await?;
-        let object = objects::read(&self.bucket, &point.catalog).await?;
-        Ok(secrets_until(&point, &object))
+        let object: CatalogObject = objects::read(&self.bucket, &point.catalog).await?;
+        if self.options.recovery_key.is_none() {
+            progress.secrets_until = secrets_until(&point, &object);
+        }
+        self.inherit_keys(progress, &object);
+        Ok(())
+    }
+
+    fn inherit_keys(&self, progress: &mut Progress, object: &CatalogObject) {
+        progress
+            .key_fingerprints
+            .clone_from(&object.key_fingerprints);
+        let mut findings = self.findings();
+        findings.key_removal.keys.clone_from(&object.removed_keys);
     }
 
     /// `newest`, or a point shortly before it. Only their spans show that a log has lost entries.
@@ -506,11 +518,15 @@ impl Backup {
         let is_old = |time: &mut Timestamp| *time < self.clock.horizon(self.options.window);
         let forgets_secrets = progress.secrets_until.take_if(is_old).is_some();
         let missing_key = self.findings().missing_key.clone();
-        let is_outdated = forgets_secrets || missing_key != progress.missing_key;
+        let removed_keys = self.findings().key_removal.keys.clone();
+        let is_outdated = forgets_secrets
+            || missing_key != progress.missing_key
+            || removed_keys != progress.removed_keys;
         if std::mem::take(&mut self.findings().lacks_catalog) || is_outdated {
             progress.uploaded = None;
         }
         progress.missing_key = missing_key;
+        progress.removed_keys = removed_keys;
         if let Some((name, uploaded, same)) = &progress.uploaded
             // In a cluster, each status of a stream gives a new version.
             && (uploaded.version == catalog.version
@@ -540,6 +556,7 @@ impl Backup {
             secrets_until: progress.secrets_until.filter(|_| key.is_none()),
             missing_key: progress.missing_key.clone(),
             missing_key_use,
+            removed_keys: progress.removed_keys.clone(),
             window_millis: self.options.window.as_millis().try_into().ok(),
         };
         let name = round_name(CATALOGS, self.claim.generation, progress.round, "");

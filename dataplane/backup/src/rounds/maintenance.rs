@@ -13,6 +13,7 @@ use super::{Backup, Progress, lock};
 use crate::checker::Checker;
 use crate::collector::Collector;
 use crate::key_check::KeyCheck;
+use crate::key_removal::KeyRemoval;
 
 /// Collections in one restore window.
 const COLLECTIONS_PER_WINDOW: u32 = 24;
@@ -56,25 +57,70 @@ impl Backup {
     }
 
     pub(super) async fn check_keys_after_rounds(&self) {
-        let (mut status, mut check) = (self.status(), KeyCheck::default());
+        let mut status = self.status();
+        let mut sample = KeyCheck::default();
+        let mut full = KeyCheck::full();
+        let mut removal = KeyRemoval::default();
         // The sender is a field of `self`, so this never ends.
         while status.changed().await.is_ok() {
             let known = lock(&self.key_fingerprints).clone();
             let newest = lock(&self.newest).clone();
-            if let Some(known) = known.filter(|it| check.is_due(it))
-                && let Some((point, catalog)) = newest
-            {
-                self.check_keys(&mut check, (&point, &catalog), known).await;
+            let Some((known, (point, catalog))) = known.zip(newest) else {
+                continue;
+            };
+            let checked = (&*point, &*catalog);
+            let current = self.findings().key_removal.clone();
+            if current != removal {
+                removal = current;
+                full = KeyCheck::full();
+            }
+            if removal.can_be_checked_with(&point) {
+                if full.is_due(&known) {
+                    // If the key comes back, a sample must end the finding of the full check.
+                    sample = KeyCheck::default();
+                    Box::pin(self.check_removal(&mut full, checked, known, &removal)).await;
+                }
+            } else if sample.is_due(&known) {
+                self.check_keys(&mut sample, checked, known).await;
             }
         }
     }
 
-    /// Checks the previous point, so that already the first point without a key says that records need it.
+    /// Forgets the removed keys if no record needs them. Gives up when the keys change again, because it may take hours.
+    async fn check_removal(
+        &self,
+        full: &mut KeyCheck,
+        checked: (&Point, &Snapshot),
+        known: Vec<String>,
+        removal: &KeyRemoval,
+    ) {
+        let outdated = async {
+            let mut status = self.status();
+            while status.changed().await.is_ok() {
+                if self.findings().key_removal != *removal {
+                    break;
+                }
+            }
+        };
+        let has_passed = tokio::select! {
+            () = outdated => false,
+            has_passed = self.check_keys(full, checked, known) => has_passed,
+        };
+        let mut findings = self.findings();
+        if has_passed && findings.key_removal == *removal {
+            findings.key_removal.keys.clear();
+        }
+    }
+
+    /// Samples the previous point, so that already the first point without a key says that records need it.
     pub(super) async fn check_changed_keys(&self, progress: &mut Progress, known: &[String]) {
         if progress.key_fingerprints == known {
             return;
         }
-        progress.key_fingerprints = known.to_vec();
+        let before = std::mem::replace(&mut progress.key_fingerprints, known.to_vec());
+        self.findings()
+            .key_removal
+            .note_change(&before, known, progress.round);
         if let (Some(point), Some(catalog)) = (&progress.point, &progress.catalog) {
             let mut check = KeyCheck::default();
             let checking = self.check_keys(&mut check, (point, catalog), known.to_vec());
@@ -82,20 +128,23 @@ impl Backup {
         }
     }
 
+    /// Returns whether the check has passed.
     async fn check_keys(
         &self,
         check: &mut KeyCheck,
         checked: (&Point, &Snapshot),
         known: Vec<String>,
-    ) {
+    ) -> bool {
         let earlier = self.findings().missing_key_use.clone();
         let found = check
             .run(&self.bucket, checked, known.clone(), earlier)
             .await;
+        let has_passed = matches!(found, Ok(None));
         let is_current = lock(&self.key_fingerprints).as_ref() == Some(&known);
         if is_current && let Ok(missing) = found {
             self.findings().set_missing_key(missing);
         }
+        has_passed
     }
 
     pub(super) async fn collect_periodically(&self) {

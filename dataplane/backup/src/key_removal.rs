@@ -1,0 +1,31 @@
+//! Keys that have left the key file. Any record may need them, so no point counts as good until all records were read.
+
+use std::collections::BTreeSet;
+
+use anabranch_domain::backup::Point;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyRemoval {
+    /// Fingerprints. A key stays here until a full check has passed, or until the key is back.
+    pub keys: BTreeSet<String>,
+    /// The last round of this process that has seen a change of the keys, or zero.
+    round: u64,
+}
+
+impl KeyRemoval {
+    pub(crate) fn note_change(&mut self, before: &[String], after: &[String], round: u64) {
+        self.keys.extend(before.iter().cloned());
+        self.keys.retain(|it| !after.contains(it));
+        self.round = round;
+    }
+
+    /// Whether there are removed keys, and `point` has all their records. A round looks at the keys after its uploads.
+    pub(crate) fn can_be_checked_with(&self, point: &Point) -> bool {
+        !self.keys.is_empty() && point.name.round > self.round && point.behind.is_empty()
+    }
+}
+
+/// [`still_missing_key`](crate::restore::still_missing_key) needs the fingerprint as a word of its own.
+pub(crate) fn describe_unchecked(key: &str) -> String {
+    format!("records may need the removed key {key} (the search for such records has not ended)")
+}

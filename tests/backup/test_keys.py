@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import re
 import subprocess
 from typing import Any
 
@@ -159,11 +160,13 @@ def test_no_point_is_called_good_after_the_key_of_recent_records_was_replaced(si
         k.eventually(lambda: MISSING in overview(site), what="the replaced key")
         assert site.server.stop() == 0
 
+    # A stop can come before the search has found a record.
+    names_a_key = re.compile(f"{MISSING}|records may need the removed key").search
     for _ in range(2):
         site.new_server(*flags, data_dir=site.server.data_dir).start()
         assert site.server.stop() == 0
-        assert MISSING in site.run("backup", "status", site.url, code=3).stdout
-    assert MISSING in site.restore("--read-only", *recovery, code=3)[1].stdout
+        assert names_a_key(site.run("backup", "status", site.url, code=3).stdout)
+    assert names_a_key(site.restore("--read-only", *recovery, code=3)[1].stdout)
 
     keys.write_text(f"default: {new}\nretired: [{old}]")
     site.new_server(*flags, data_dir=site.server.data_dir).start()

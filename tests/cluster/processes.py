@@ -17,7 +17,7 @@ from pathlib import Path
 from cluster.state import State
 
 DEATH_SECONDS = 20
-#: Kubernetes collects its garbage less often: the tests lack processor time, not memory.
+#: Kubernetes collects its garbage less often: the tests lack CPU time, not memory.
 GO_RUNTIME = {"GOGC": "200"}
 
 

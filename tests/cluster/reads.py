@@ -1,4 +1,4 @@
-"""The reads that tests poll with, as plain requests. A start of kubectl costs a tenth of a second of processor time."""
+"""The reads that tests poll with, as plain requests. A start of kubectl costs a tenth of a second of CPU time."""
 
 from __future__ import annotations
 

@@ -245,7 +245,7 @@ class Load:
     acknowledged: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     failures: list[Exception] = field(default_factory=list)
     slowest_seconds: float = 0
-    # Between the puts of a producer. It leaves processor time to the stories beside this one.
+    # Between the puts of a producer. It leaves CPU time to the stories beside this one.
     pause_seconds: float = 0.05
 
     def __enter__(self) -> Load:

@@ -85,7 +85,9 @@ impl Collector<'_> {
         let (mut garbage, mut chunks) = (Vec::new(), HashMap::<ShardUid, Coverage>::new());
         'tails: for tail in self.bucket.list_all(TAILS).await? {
             let round = round_of(&tail.name);
-            let Some((generation, _)) = round.filter(|it| kept.follow(it.0, it.1)) else {
+            let Some((generation, _)) =
+                round.filter(|&(generation, round)| kept.follow(generation, round))
+            else {
                 continue;
             };
             let footer = self.bucket.footer(&tail.name, tail.bytes).await;
@@ -127,7 +129,9 @@ impl Collector<'_> {
     async fn collect_deleted(&self, kept: &KeptPoints) -> Result<(), BackupError> {
         for object in self.bucket.list_all(DELETIONS).await? {
             let round = round_of(&object.name);
-            let Some((generation, round)) = round.filter(|it| kept.follow(it.0, it.1)) else {
+            let Some((generation, round)) =
+                round.filter(|&(generation, round)| kept.follow(generation, round))
+            else {
                 continue;
             };
             // Volumes that have taken the prefix back may retain these shards, and a later restore has a record of its own.

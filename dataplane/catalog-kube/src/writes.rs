@@ -356,7 +356,7 @@ impl<'a> Planner<'a> {
         shard.status.is_routable() && before.is_some_and(|it| it.running_reshard().is_some())
     }
 
-    /// Whoever sees that a reshard is done finds the status of each new shard.
+    /// A client that sees that a reshard is done also finds the status of each new shard.
     fn write_deferred_phases(&mut self, name: &StreamName) {
         let stream = self.names.stream(name);
         let Some(after) = self.streams(name).1 else {

@@ -22,7 +22,7 @@ pub struct Held {
     pub reason: String,
 }
 
-/// The `placements`, without those that would start a child anew whose parent may have a closed log. A log is closed only after
+/// The `placements`, without those that would recreate a child whose parent may have a closed log. A log is closed only after
 /// the children have their pods. The recovery then finds these pods.
 pub async fn without_used_children(
     logs: &dyn ShardLogs,
@@ -30,7 +30,7 @@ pub async fn without_used_children(
     placements: &[(ShardUid, Vec<PodName>)],
 ) -> (Vec<(ShardUid, Vec<PodName>)>, Vec<Held>) {
     let placed: HashMap<_, _> = placements.iter().map(|(uid, pods)| (*uid, pods)).collect();
-    let starts_anew = |shard: &Shard| {
+    let is_recreated = |shard: &Shard| {
         let may_be_replaced = shard.replicas.is_empty() || shard.status == ShardStatus::Creating;
         let pods = placed.get(&shard.uid).filter(|_| may_be_replaced);
         pods.is_some_and(|pods| !keeps_majority(&shard.replicas, pods))
@@ -40,7 +40,7 @@ pub async fn without_used_children(
     let serving = catalog.streams.values().filter(|it| it.is_serving());
     for stream in serving.filter(|_| !placed.is_empty()) {
         let shards = stream.shards.values();
-        for child in shards.filter(|it| starts_anew(it)) {
+        for child in shards.filter(|it| is_recreated(it)) {
             for parent in child.parents().filter_map(|id| stream.shards.get(&id)) {
                 let empty = (ShardTarget::of(stream, parent), Vec::new());
                 parents.entry(parent.uid).or_insert(empty).1.push(child.uid);

@@ -86,7 +86,7 @@ impl Backup {
         }
     }
 
-    /// Forgets the removed keys if no record needs them. Gives up when the keys change again, because it may take hours.
+    /// Forgets the removed keys if no record needs them. Stops when the keys change again, because it may take hours.
     async fn check_removal(
         &self,
         full: &mut KeyCheck,

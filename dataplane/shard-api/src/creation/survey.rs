@@ -208,7 +208,7 @@ impl<'a> Survey<'a> {
         let accepted = accepted.map(|it| &it.members);
         let known = created.or(accepted.filter(|members| self.is_viable(members)));
         let mut others = self.logs().filter(|log| Some(&log.members) != known);
-        // A pod that does not answer may have records in the log that would be given up.
+        // A pod that does not answer may have records in the log that would be discarded.
         let gives_up = others.next().is_some() || (known.is_none() && accepted.is_some());
         let has_earlier_release = self.replicas.iter().any(|it| it.agreement.is_none());
         let acceptors = pods_of(self.replicas.iter().filter(|it| it.is_acceptor()));

@@ -185,19 +185,35 @@ pub(crate) async fn wait_for_shard(
     change::wait_until(services, is_known).await;
     // The Kinesis Client Library takes a shard that does not exist for one that has ended, and skips its records.
     if parent.is_none() && !is_known(&services.snapshot()) {
-        let mut changes = services.catalog.subscribe();
-        let known =
-            async { while !is_known(&services.snapshot()) && changes.changed().await.is_ok() {} };
-        let known = pin!(known);
-        let search = select(known, services.catalog.find_new_shards(&stream));
-        let searched = timeout(SHARD_CREATION_TIMEOUT, search).await;
-        let has_all = matches!(searched, Ok(Either::Right((true, _))));
-        if !has_all && !is_known(&services.snapshot()) {
+        let is_complete = search_shards(services, &stream, is_known).await;
+        if !is_complete && !is_known(&services.snapshot()) {
             return Err(ApiError::bare(ErrorKind::InternalFailure));
         }
     }
     let newest = services.snapshot().still_serving(&stream).cloned();
     Ok(newest.unwrap_or(stream))
+}
+
+/// Asks the shard pods for new shards of `stream`, but stops as soon as the catalog satisfies `is_known`. Returns whether the
+/// search has ended, and has confirmed that the catalog has all open shards.
+async fn search_shards(
+    services: &Services,
+    stream: &Stream,
+    is_known: impl Fn(&Snapshot) -> bool,
+) -> bool {
+    let mut changes = services.catalog.subscribe();
+    let until_known = pin!(async {
+        while !is_known(&services.snapshot()) {
+            if changes.changed().await.is_err() {
+                break;
+            }
+        }
+    });
+    let search = services.catalog.find_new_shards(stream);
+    match timeout(SHARD_CREATION_TIMEOUT, select(until_known, search)).await {
+        Ok(Either::Right((is_complete, _))) => is_complete,
+        Ok(Either::Left(_)) | Err(_) => false,
+    }
 }
 
 /// Whether `shard` may be an open child that `stream` does not show as such yet.

@@ -19,6 +19,9 @@ DATA = sorted(data.decode() for _, data in MEMBERS)
 #: The members that belong into the shard of the first one, in which their aggregate lands.
 OWN = [it for it in MEMBERS if kpl.hash_key(it[0]) >> 127 == kpl.hash_key(MEMBERS[0][0]) >> 127]
 OTHERS = [it for it in MEMBERS if it not in OWN]
+KPL_AGENT = "KinesisProducerLibrary/1.0.7 | Linux"
+#: A result with this shard makes the KPL resend all members.
+UNKNOWN_SHARD = "shardId-999999999999"
 
 
 def entry(members: list[kpl.Member]) -> dict:
@@ -58,7 +61,7 @@ def deliver(kinesis, start_pipe, postgres) -> Callable[[str], list[str]]:
 
 @pytest.mark.parametrize("members", [OWN + OTHERS, OTHERS + OWN], ids=["one child", "the other child"])
 def test_resent_members_arrive_once(kinesis, stream, deliver, members):
-    kpl.put_aggregate(kinesis, stream, members)
+    kinesis.put_records(StreamName=stream, Records=[entry(members)])
     kpl.put_by_shard(kinesis, stream, members)
     assert deliver(stream) == DATA
 
@@ -71,11 +74,6 @@ def test_an_aggregate_without_every_sign_of_the_kpl_is_delivered(kinesis, stream
     assert deliver(stream) == sorted(DATA * 4)
 
 
-def test_an_aggregate_with_the_keys_of_its_first_member_is_delivered(kinesis, stream, deliver):
-    kinesis.put_record(StreamName=stream, **entry([("a", b'{"round": 1}'), *MEMBERS]))
-    assert deliver(stream) == DATA
-
-
 def test_an_aggregate_that_has_never_fitted_one_shard_is_delivered(kinesis, make_stream, deliver):
     stream = split(kinesis, make_stream(2), 2**126)
     kinesis.put_records(StreamName=stream, Records=[entry(OWN + OTHERS), entry(OTHERS + OWN)])
@@ -84,7 +82,7 @@ def test_an_aggregate_that_has_never_fitted_one_shard_is_delivered(kinesis, make
 
 def test_a_copy_and_a_search_count_what_they_skip(kinesis, server, stream, make_stream):
     copy = make_stream(3)
-    kpl.put_aggregate(kinesis, stream, MEMBERS)
+    kinesis.put_records(StreamName=stream, Records=[entry(MEMBERS)])
     kpl.put_by_shard(kinesis, stream, MEMBERS)
     search = {"StreamName": stream, "PartitionKey": MEMBERS[0][0]}
     pages = [call(server, "SearchRecords", **search)]
@@ -99,16 +97,51 @@ def test_a_copy_and_a_search_count_what_they_skip(kinesis, server, stream, make_
     eventually(lambda: "skipped 20 records that the KPL resends" in anabranch(server, "status", stream), what="the note")
 
 
-def test_only_the_kpl_is_told_of_an_unknown_shard_so_that_it_resends_all_members(kinesis, server, stream):
-    def set_agent(request, **_):
-        request.headers["User-Agent"] = "KinesisProducerLibrary/1.0.7 | Linux"
+def client_with(server, headers: dict[str, str]):
+    def set_headers(request, **_):
+        for name, value in headers.items():
+            request.headers[name] = value
 
-    def are_known(client) -> list[bool]:
-        results = client.put_records(StreamName=stream, Records=[entry(MEMBERS), entry(OWN)])["Records"]
-        return [it["ShardId"] in known for it in results]
+    client = k.client(server)
+    client.meta.events.register("before-send", set_headers)
+    return client
 
-    known = {it["ShardId"] for it in open_shards(kinesis, stream)}
-    producer = k.client(server)
-    producer.meta.events.register("before-send", set_agent)
-    assert are_known(producer) == [False, True]
-    assert are_known(kinesis) == [True, True]
+
+@pytest.mark.parametrize("agent", [KPL_AGENT, "a-proxy/1.0"])
+def test_a_producer_that_resends_what_it_is_told_to_delivers_each_member_once(server, stream, deliver, agent):
+    producer = client_with(server, {"User-Agent": agent})
+    results = producer.put_records(StreamName=stream, Records=[entry(MEMBERS), entry(OWN)])["Records"]
+    assert [it["ShardId"] == UNKNOWN_SHARD for it in results] == [True, False]
+    producer.put_records(StreamName=stream, Records=[entry(OTHERS)])
+    assert deliver(stream) == DATA
+
+
+@pytest.mark.parametrize("agent", [KPL_AGENT, "another-library/1.0"])
+def test_the_agent_decides_if_the_first_member_has_the_key_of_the_kpl(server, stream, deliver, agent):
+    aggregate = entry([("a", b'{"round": 1}'), *MEMBERS])
+    [result] = client_with(server, {"User-Agent": agent}).put_records(StreamName=stream, Records=[aggregate])["Records"]
+    is_told = result["ShardId"] == UNKNOWN_SHARD
+    assert is_told == (agent == KPL_AGENT)
+    assert deliver(stream) == ([] if is_told else DATA)
+
+
+def test_an_aggregate_of_put_record_is_delivered_because_the_kpl_never_calls_it(kinesis, stream, deliver):
+    assert kinesis.put_record(StreamName=stream, **entry(MEMBERS))["ShardId"] != UNKNOWN_SHARD
+    assert deliver(stream) == DATA
+
+
+@pytest.mark.parametrize("is_split_first", [True, False], ids=["stored in a child", "stored in the parent"])
+def test_a_retry_gets_the_result_of_the_stored_attempt(kinesis, server, make_stream, deliver, is_split_first):
+    def put(attempt: int) -> dict:
+        headers = {"amz-sdk-invocation-id": stream, "amz-sdk-request": f"attempt={attempt}; max=3"}
+        return client_with(server, headers).put_records(StreamName=stream, Records=[entry(MEMBERS)])["Records"][0]
+
+    stream = make_stream()
+    if is_split_first:
+        split(kinesis, stream, 2**127)
+    first = put(1)
+    if not is_split_first:
+        split(kinesis, stream, 2**127)
+    assert put(2) == first
+    assert (first["ShardId"] == UNKNOWN_SHARD) == is_split_first
+    assert deliver(stream) == ([] if is_split_first else DATA)

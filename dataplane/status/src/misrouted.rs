@@ -5,6 +5,8 @@
 //!
 //! The gateway decides at the put, and stores a mark in the explicit hash key, which the Kinesis API never returns. Readers go by
 //! the mark alone. So they agree at any time, and skip nothing that an earlier release has stored.
+//!
+//! Invariant: the result of a put names [`UNKNOWN_SHARD`] for exactly the records that it has marked.
 
 use anabranch_domain::HashKey;
 use anabranch_domain::catalog::{Shard, Stream};
@@ -17,6 +19,22 @@ pub(crate) const AGGREGATE_ENTRIES_MAX: usize = 200_000;
 
 /// The lower half of the explicit hash key of a marked record. This is a stored format.
 const MARK: u64 = u64::from_be_bytes(*b"misroute");
+
+/// No stream has this shard, so a result that names it makes the KPL resend all members (`succeed_if_correct_shard` in
+/// `retrier.cc`). Since 0.15.12, a KPL that knows the named shard resends only the members of other shards. An error would not do,
+/// because the KPL then keeps its outdated list of shards.
+pub const UNKNOWN_SHARD: &str = "shardId-999999999999";
+
+/// What a request shows about its producer, apart from its records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Producer {
+    /// The `User-Agent` is that of the KPL.
+    Kpl,
+    /// Possibly the KPL, because a proxy may have replaced the `User-Agent`.
+    Unknown,
+    /// The operation is `PutRecord`, which the KPL never calls.
+    Other,
+}
 
 /// A record with its keys.
 #[derive(Clone, Debug)]
@@ -40,22 +58,18 @@ pub fn marked(key: HashKey) -> HashKey {
     HashKey::new((key.value() & !u128::from(u64::MAX)) | u128::from(MARK))
 }
 
-/// Whether `entry` is stored in `shard` with the mark.
-pub fn needs_mark(stream: &Stream, shard: &Shard, entry: &PutEntry<'_>) -> bool {
-    // Other libraries give an aggregate the keys of its first member, which may be that of the KPL by chance.
-    let has_own_key = |it: Aggregate| it.partition_keys().next() != Some(entry.partition_key);
-    is_misrouted(stream, shard, entry) && Aggregate::parse(&entry.data).is_some_and(has_own_key)
-}
-
 /// Whether `entry`, which goes to `shard`, is an aggregate that the KPL has packed for an ancestor, and does not fit `shard`.
-pub fn is_misrouted(stream: &Stream, shard: &Shard, entry: &PutEntry<'_>) -> bool {
+pub fn is_misrouted(
+    stream: &Stream,
+    shard: &Shard,
+    entry: &PutEntry<'_>,
+    producer: Producer,
+) -> bool {
     let has_parent = || shard.parents().any(|it| stream.shards.contains_key(&it));
-    if entry.partition_key != Some(PARTITION_KEY) || !has_parent() {
+    if producer == Producer::Other || entry.partition_key != Some(PARTITION_KEY) || !has_parent() {
         return false;
     }
-    let routed_by = entry.explicit_hash_key;
-    let routed_by = routed_by.filter(|key| shard.range.contains(*key));
-    let Some(span) = routed_by.and_then(|key| Span::of(&entry.data, key)) else {
+    let Some(span) = Span::of_kpl(entry, producer) else {
         return false;
     };
     let mut earlier = stream.shards.values().filter(|it| it.id < shard.id);
@@ -69,12 +83,17 @@ struct Span {
 }
 
 impl Span {
-    /// `None` unless `data` is an aggregate whose first member has the hash key `first`, by which the KPL routes it.
-    fn of(data: &Blob, first: HashKey) -> Option<Self> {
-        if Aggregate::has_more_entries(data.as_ref(), AGGREGATE_ENTRIES_MAX) {
+    /// `None` unless `entry` is an aggregate that is routed as by the KPL: by the hash key of its first member.
+    fn of_kpl(entry: &PutEntry<'_>, producer: Producer) -> Option<Self> {
+        let first = entry.explicit_hash_key?;
+        if Aggregate::has_more_entries(entry.data.as_ref(), AGGREGATE_ENTRIES_MAX) {
             return None;
         }
-        let aggregate = Aggregate::parse(data)?;
+        let aggregate = Aggregate::parse(&entry.data)?;
+        // Other libraries give an aggregate the partition key of its first member, which may be that of the KPL by chance.
+        if producer != Producer::Kpl && aggregate.partition_keys().next()? == entry.partition_key {
+            return None;
+        }
         let mut keys = aggregate.hash_keys().map(|key| key.map(HashKey::new));
         keys.next()?.filter(|key| *key == first)?;
         let mut span = Self {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::access::Caller;
+use anabranch_status::misrouted::Producer;
 use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;
 use http::HeaderMap;
@@ -12,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::control_plane::{self, ControlPlaneOutcome};
 use super::{
-    channels, get_records, get_shard_iterator, put_record, put_records, put_records_of_kpl,
-    receive_queue_records, settle_queue_records, subscribe_to_shard,
+    channels, get_records, get_shard_iterator, put_record, put_records, receive_queue_records,
+    settle_queue_records, subscribe_to_shard,
 };
 use crate::access::{self, Access, Admitted, Authorized};
 use crate::fanout::EventStream;
@@ -35,6 +36,14 @@ impl<'a> Client<'a> {
         Self {
             invocation: Invocation::of(headers),
             is_kpl: agent.is_some_and(|it| it.contains("KinesisProducerLibrary/")),
+        }
+    }
+
+    fn producer(&self) -> Producer {
+        if self.is_kpl {
+            Producer::Kpl
+        } else {
+            Producer::Unknown
         }
     }
 }
@@ -111,12 +120,8 @@ async fn execute(
             let output = put_record::execute(services, sender, input).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
-        Request::PutRecords(input) if client.is_kpl => {
-            let output = Box::pin(put_records_of_kpl::execute(services, sender, input)).await?;
-            Ok(OperationOutput::Body(encode(codec, &output)))
-        }
         Request::PutRecords(input) => {
-            let output = put_records::execute(services, sender, input).await?;
+            let output = put_records::execute(services, sender, client.producer(), input).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
         Request::GetShardIterator(input) => {

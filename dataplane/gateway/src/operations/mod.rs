@@ -35,7 +35,6 @@ mod list_tags_for_stream;
 mod merge_shards;
 mod put_record;
 mod put_records;
-mod put_records_of_kpl;
 mod put_resource_policy;
 mod receive_queue_records;
 mod register_stream_consumer;

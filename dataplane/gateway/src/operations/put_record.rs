@@ -5,6 +5,7 @@
 use anabranch_domain::AccountId;
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::sequence_number::ClientSequenceNumber;
+use anabranch_status::misrouted::Producer;
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput};
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 
@@ -30,7 +31,15 @@ pub(crate) async fn execute(
     let record = validate(services, account, &stream, input)?;
     let encryption_key = put::encryption_key(services, &stream)?;
     put::refuse_dry_run(Action::PutRecord, dry_run)?;
-    let mut outcomes = put::store(services, sender, &stream, encryption_key, vec![record]).await?;
+    let mut outcomes = put::store(
+        services,
+        sender,
+        Producer::Other,
+        &stream,
+        encryption_key,
+        vec![record],
+    )
+    .await?;
     let outcome = outcomes.pop().expect("one record, one outcome");
     create_output(account, &stream, &outcome)
 }
@@ -74,7 +83,7 @@ fn create_output(
     outcome: &Outcome,
 ) -> Result<PutRecordOutput, ApiError> {
     match *outcome {
-        Outcome::Stored { shard, number } => Ok(PutRecordOutput {
+        Outcome::Stored { shard, number, .. } => Ok(PutRecordOutput {
             shard_id: Text::from(shard.to_string()),
             sequence_number: Text::from(number.text().as_str()),
             encryption_type: put::encryption_type(stream),

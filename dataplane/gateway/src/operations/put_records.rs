@@ -6,6 +6,7 @@
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::{AccountId, ShardId};
 use anabranch_shard_api::messages::STORAGE_LOW_MESSAGE;
+use anabranch_status::misrouted::{Producer, UNKNOWN_SHARD};
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 use bytes::BytesMut;
@@ -19,6 +20,7 @@ use crate::services::Services;
 pub(crate) async fn execute(
     services: &Services,
     sender: Option<Sender<'_>>,
+    producer: Producer,
     input: PutRecordsInput,
 ) -> Result<PutRecordsOutput, ApiError> {
     let snapshot = services.snapshot();
@@ -28,7 +30,7 @@ pub(crate) async fn execute(
     let records = validate(services, &stream, input)?;
     let encryption_key = put::encryption_key(services, &stream)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;
-    let outcomes = put::store(services, sender, &stream, encryption_key, records).await?;
+    let outcomes = put::store(services, sender, producer, &stream, encryption_key, records).await?;
     Ok(create_output(snapshot.account.id, &stream, &outcomes))
 }
 
@@ -84,9 +86,17 @@ fn create_output(account: AccountId, stream: &Stream, outcomes: &[Outcome]) -> P
         records: outcomes
             .iter()
             .map(|outcome| match *outcome {
-                Outcome::Stored { shard, number } => PutRecordsResultEntry {
+                Outcome::Stored {
+                    shard,
+                    number,
+                    is_marked,
+                } => PutRecordsResultEntry {
                     sequence_number: Some(numbers.text(number)),
-                    shard_id: Some(id_of(shard)),
+                    shard_id: Some(if is_marked {
+                        Text::from_static(UNKNOWN_SHARD)
+                    } else {
+                        id_of(shard)
+                    }),
                     ..PutRecordsResultEntry::default()
                 },
                 Outcome::Throttled { shard } => failed(

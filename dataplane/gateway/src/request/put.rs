@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{RecordDistribution, Stream};
 use anabranch_domain::{AccountId, HashKey, Record, ShardId};
+use anabranch_status::misrouted::Producer;
 use anabranch_store::entry::RecordKey;
 use anabranch_wire::constraint::Violations;
 use anabranch_wire::{Action, ApiError, Blob, ErrorKind, Text};
@@ -149,6 +150,7 @@ pub(crate) fn throttled(account: AccountId, stream: &Stream, shard: ShardId) -> 
 pub(crate) async fn store(
     services: &Services,
     sender: Option<Sender<'_>>,
+    producer: Producer,
     stream: &Arc<Stream>,
     encryption_key: Option<Arc<RecordKey>>,
     records: Vec<KeyedRecord>,
@@ -159,7 +161,7 @@ pub(crate) async fn store(
         return Err(ApiError::new(ErrorKind::InternalFailure, text));
     }
     checkpoint::outlast_earlier_numbers(services, stream).await;
-    let outcomes = routing::put(services, sender, stream, encryption_key, records).await;
+    let outcomes = routing::put(services, sender, producer, stream, encryption_key, records).await;
     outcomes.map_err(|DeletedDuringPut| {
         let account = services.snapshot().account.id;
         stream_not_found(stream.name.as_str(), account.as_str())

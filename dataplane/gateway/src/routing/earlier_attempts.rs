@@ -35,7 +35,7 @@ pub(super) async fn look_up(
     let (mut stored, mut waiting, mut failed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for ((shard, open), result) in asked.values().zip(results) {
         match result {
-            Ok(runs) => stored.extend(outcomes_of(shard, &runs, tracker)),
+            Ok(runs) => stored.extend(outcomes_of(stream, shard, &runs, tracker)),
             Err(_) if shard.status.is_closed() && !waits_for_closed => {}
             Err(error) if !shard.status.is_closed() && error.retry() == Retry::Never => {
                 static FAILURES: LogLimit = LogLimit::every(FAILURE_LOG_INTERVAL);
@@ -94,7 +94,12 @@ fn shards_to_ask<'a>(
 }
 
 /// The place in the request and the outcome of each record in the `runs` of `shard`.
-fn outcomes_of(shard: &Shard, runs: &[StoredRun], tracker: &PutTracker) -> Vec<(usize, Outcome)> {
+fn outcomes_of(
+    stream: &Stream,
+    shard: &Shard,
+    runs: &[StoredRun],
+    tracker: &PutTracker,
+) -> Vec<(usize, Outcome)> {
     if runs.is_empty() {
         return Vec::new();
     }
@@ -108,8 +113,12 @@ fn outcomes_of(shard: &Shard, runs: &[StoredRun], tracker: &PutTracker) -> Vec<(
             .take(run.count.into());
         for (&place, ordinal) in of_run.zip(numbers.first_ordinal..) {
             let number = SequenceNumber::record(shard.created, shard.id, ordinal, numbers.arrival);
-            let shard = shard.id;
-            outcomes.push((place, Outcome::Stored { shard, number }));
+            let stored = Outcome::Stored {
+                shard: shard.id,
+                number,
+                is_marked: tracker.needs_mark(stream, shard, place),
+            };
+            outcomes.push((place, stored));
         }
     }
     outcomes

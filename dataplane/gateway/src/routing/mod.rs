@@ -23,6 +23,7 @@ use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use anabranch_net::LogLimit;
 pub(crate) use anabranch_shard_api::KeyedRecord;
 use anabranch_shard_api::{AppendError, Appended, Attempt, CallAttempt, Put, PutPart, Retry};
+use anabranch_status::misrouted::Producer;
 use anabranch_store::entry::RecordKey;
 pub(crate) use invocation::Sender;
 pub use invocation::{Invocation, InvocationIds};
@@ -56,6 +57,7 @@ struct Call {
 pub(crate) async fn put(
     services: &Services,
     sender: Option<Sender<'_>>,
+    producer: Producer,
     stream: &Arc<Stream>,
     encryption_key: Option<Arc<RecordKey>>,
     mut records: Vec<KeyedRecord>,
@@ -70,7 +72,7 @@ pub(crate) async fn put(
             received: services.now(),
         });
     let predecessors = key_order::predecessors(stream, &records);
-    let mut tracker = PutTracker::new(records, predecessors, encryption_key);
+    let mut tracker = PutTracker::new(records, producer, predecessors, encryption_key);
     let mut unclear = Vec::new();
     let mut stream = Arc::clone(stream);
     let mut pause = RETRY_PAUSE_MIN;
@@ -252,8 +254,12 @@ fn set_outcome(
                 counts.incoming_bytes += tracker.record(place).record.counted_len();
                 let number =
                     SequenceNumber::record(shard.created, shard.id, ordinal, appended.arrival);
-                let shard = shard.id;
-                tracker.set_outcome(place, Outcome::Stored { shard, number });
+                let stored = Outcome::Stored {
+                    shard: shard.id,
+                    number,
+                    is_marked: tracker.is_marked(place),
+                };
+                tracker.set_outcome(place, stored);
             }
         }
         Err(error) if matches!(error.retry(), Retry::Later | Retry::AtChildren) => {

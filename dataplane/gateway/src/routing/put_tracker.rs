@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::catalog::Stream;
+use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{SequenceNumber, ShardId};
 use anabranch_shard_api::KeyedRecord;
-use anabranch_status::misrouted::{PutEntry, marked, needs_mark};
+use anabranch_status::misrouted::{Producer, PutEntry, is_misrouted, marked};
 use anabranch_store::entry::RecordKey;
 use anabranch_wire::Blob;
 
@@ -19,6 +19,8 @@ pub(crate) enum Outcome {
     Stored {
         shard: ShardId,
         number: SequenceNumber,
+        /// Readers skip the record, so its producer must be made to send it again.
+        is_marked: bool,
     },
     /// Refused by the write limit of the shard.
     Throttled { shard: ShardId },
@@ -32,6 +34,7 @@ pub(crate) enum Outcome {
 #[derive(Debug)]
 pub(crate) struct PutTracker {
     records: Vec<KeyedRecord>,
+    producer: Producer,
     /// Encrypts the records at rest. `None` if the stream is not encrypted.
     encryption_key: Option<Arc<RecordKey>>,
     outcomes: Vec<Option<Outcome>>,
@@ -47,10 +50,12 @@ pub(crate) struct PutTracker {
 impl PutTracker {
     pub(crate) fn new(
         records: Vec<KeyedRecord>,
+        producer: Producer,
         predecessors: Vec<Option<usize>>,
         encryption_key: Option<Arc<RecordKey>>,
     ) -> Self {
         Self {
+            producer,
             encryption_key,
             outcomes: vec![None; records.len()],
             decided: 0,
@@ -63,21 +68,46 @@ impl PutTracker {
 
     /// Marks the pending aggregates that do not fit their shards in `stream`, and removes the marks of an earlier attempt.
     pub(crate) fn mark_misrouted(&mut self, stream: &Stream) {
-        for place in &self.pending {
-            let KeyedRecord { hash_key, record } = &mut self.records[*place];
-            let key = *hash_key;
-            if !(record.explicit_hash_key).is_some_and(|it| it == key || it == marked(key)) {
+        for &place in &self.pending {
+            if !self.can_have_mark(place) {
                 continue;
             }
-            let entry = PutEntry {
-                partition_key: record.partition_key.as_deref(),
-                explicit_hash_key: Some(key),
-                data: Blob(record.data.clone()),
-            };
+            let key = self.records[place].hash_key;
             let shard = stream.open_shards.shard_of(key);
             let shard = shard.and_then(|id| stream.shards.get(&id));
-            let has_mark = shard.is_some_and(|shard| needs_mark(stream, shard, &entry));
-            record.explicit_hash_key = Some(if has_mark { marked(key) } else { key });
+            let needs_mark = shard.is_some_and(|shard| self.needs_mark(stream, shard, place));
+            let stored_key = if needs_mark { marked(key) } else { key };
+            self.records[place].record.explicit_hash_key = Some(stored_key);
+        }
+    }
+
+    /// Whether any attempt of this call stores the record in `shard` with the mark.
+    pub(crate) fn needs_mark(&self, stream: &Stream, shard: &Shard, place: usize) -> bool {
+        let as_sent = || PutEntry {
+            explicit_hash_key: Some(self.records[place].hash_key),
+            ..self.entry(place)
+        };
+        self.can_have_mark(place) && is_misrouted(stream, shard, &as_sent(), self.producer)
+    }
+
+    /// Whether the record had the mark when it was last sent to a shard.
+    pub(crate) fn is_marked(&self, place: usize) -> bool {
+        self.can_have_mark(place) && self.entry(place).is_marked()
+    }
+
+    /// The mark is in the explicit hash key, so only a record that is routed by that key can have one.
+    fn can_have_mark(&self, place: usize) -> bool {
+        let KeyedRecord { hash_key, record } = &self.records[place];
+        let explicit = record.explicit_hash_key;
+        explicit.is_some_and(|key| key == *hash_key || key == marked(*hash_key))
+    }
+
+    fn entry(&self, place: usize) -> PutEntry<'_> {
+        let record = &self.records[place].record;
+        PutEntry {
+            partition_key: record.partition_key.as_deref(),
+            explicit_hash_key: record.explicit_hash_key,
+            data: Blob(record.data.clone()),
         }
     }
 
@@ -165,7 +195,10 @@ impl PutTracker {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::{HashKey, Record};
+    use anabranch_domain::catalog::{Account, Change, CreateStream, Snapshot, StreamMode};
+    use anabranch_domain::lineage::OpenShards;
+    use anabranch_domain::quota::Limits;
+    use anabranch_domain::{HashKey, HashKeyRange, Record, ShardUid, StreamUid, Timestamp};
     use bytes::Bytes;
 
     use super::*;
@@ -192,7 +225,7 @@ mod tests {
 
     #[test]
     fn outcomes_are_in_the_order_of_the_request() {
-        let mut tracker = PutTracker::new(records(3), Vec::new(), None);
+        let mut tracker = PutTracker::new(records(3), Producer::Unknown, Vec::new(), None);
         assert_eq!(tracker.take_pending(), [0, 1, 2]);
         tracker.set_outcome(1, throttled());
         tracker.put_back([2, 0]);
@@ -209,7 +242,7 @@ mod tests {
     #[test]
     fn a_record_waits_for_its_predecessor_in_another_shard_and_fails_with_it() {
         let predecessors = vec![None, Some(0), Some(1), Some(2)];
-        let mut tracker = PutTracker::new(records(4), predecessors, None);
+        let mut tracker = PutTracker::new(records(4), Producer::Unknown, predecessors, None);
         tracker.take_pending();
         assert!(tracker.take_turn(0, &[]) && tracker.take_turn(1, &[0]));
         assert!(!tracker.take_turn(2, &[]) && !tracker.take_turn(3, &[0, 1]));
@@ -224,7 +257,79 @@ mod tests {
 
     #[test]
     fn a_pending_record_fails() {
-        let tracker = PutTracker::new(records(1), Vec::new(), None);
+        let tracker = PutTracker::new(records(1), Producer::Unknown, Vec::new(), None);
         assert_eq!(tracker.finish(), [Outcome::Failed]);
+    }
+
+    /// Two shards. The second has the upper half of the hash keys.
+    fn two_shards() -> Stream {
+        let account = Account::new(
+            "000000000000".parse().expect("an account"),
+            "us-east-1".parse().expect("a region"),
+        );
+        let create = CreateStream {
+            name: "clicks".parse().expect("a name"),
+            uid: StreamUid::from_bits(1),
+            mode: StreamMode::Provisioned,
+            shard_uids: vec![ShardUid::from_bits(10), ShardUid::from_bits(11)],
+            tags: std::collections::BTreeMap::new(),
+            max_record_size_kib: None,
+            warm_throughput_mibps: None,
+            record_distribution: None,
+        };
+        let (snapshot, _) = Snapshot::new(account, Limits::unlimited())
+            .apply(&Change::from(create), Timestamp::from_secs(1_700_000_000))
+            .expect("accepted");
+        let mut stream = Stream::clone(snapshot.stream("clicks").expect("it was created"));
+        let ranges = stream.shards.values().map(|it| (it.range, it.id));
+        stream.open_shards = Arc::new(OpenShards::new(ranges).expect("they cover all keys"));
+        stream
+    }
+
+    /// Members with the keys `b`, in the upper half of the hash keys, and `c`, in the lower half.
+    fn aggregate_of_kpl() -> KeyedRecord {
+        let data = hex::decode(
+            "f3899ac20a01620a01631a0408001a001a0408011a005501ad1f3c3ee67c7a19554b5ea75372",
+        );
+        let hash_key = HashKey::of_partition_key("b");
+        KeyedRecord {
+            hash_key,
+            record: Record {
+                partition_key: Some("a".into()),
+                explicit_hash_key: Some(hash_key),
+                data: data.expect("hexadecimal").into(),
+            },
+        }
+    }
+
+    #[test]
+    fn an_attempt_and_its_retry_agree_on_the_mark() {
+        let mut stream = two_shards();
+        let child_id = ShardId::new(1).expect("small");
+        let parent = Shard {
+            range: HashKeyRange::ALL,
+            ..Shard::clone(&stream.shards[&ShardId::FIRST])
+        };
+        let child = Shard {
+            parent: Some(parent.id),
+            ..Shard::clone(&stream.shards[&child_id])
+        };
+        stream.shards.insert(parent.id, Arc::new(parent.clone()));
+        stream.shards.insert(child.id, Arc::new(child.clone()));
+        for (producer, expected) in [
+            (Producer::Kpl, true),
+            (Producer::Unknown, true),
+            (Producer::Other, false),
+        ] {
+            let mut tracker = PutTracker::new(vec![aggregate_of_kpl()], producer, Vec::new(), None);
+            tracker.mark_misrouted(&stream);
+            assert_eq!(tracker.is_marked(0), expected, "{producer:?}");
+            assert_eq!(tracker.needs_mark(&stream, &child, 0), expected);
+            assert!(!tracker.needs_mark(&stream, &parent, 0));
+
+            tracker.mark_misrouted(&two_shards());
+            assert_eq!(tracker.record(0).record, aggregate_of_kpl().record);
+            assert!(!tracker.is_marked(0), "no shard has ever had all members");
+        }
     }
 }

@@ -25,7 +25,7 @@ const LAG_MAX: Duration = Duration::from_secs(5);
 /// Long enough for the replicas to find their leader silent, and to elect another.
 const ELECTION_WAIT_MAX: Duration = Duration::from_secs(4);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
-const SILENT: &str = "no response";
+pub(crate) const SILENT: &str = "no response";
 
 /// The results of one command on several pods.
 #[derive(Debug, Default)]
@@ -33,6 +33,10 @@ pub(crate) struct Answers {
     /// Without refusals, except that the pod has no log.
     pub results: BTreeMap<PodName, pb::CommandResult>,
     pub failures: BTreeMap<PodName, String>,
+}
+
+pub(crate) fn majority_of<T>(all: &[T]) -> usize {
+    all.len() / 2 + 1
 }
 
 /// Names each pod with its failure.

@@ -16,7 +16,7 @@ use crate::proto as pb;
 use crate::proto::command::Kind;
 use crate::proto::refused::Reason;
 use crate::remote::Client;
-use crate::remote_commands::describe_failures;
+use crate::remote_commands::{SILENT, describe_failures, majority_of};
 use crate::responses::{ShardResponse, describe, within};
 use crate::shard_logs::{LogsError, ShardLogs, ShardTarget};
 
@@ -78,7 +78,7 @@ impl ShardLogs for RemoteShards {
                 needs_leader: false,
             });
             let pods = &target.shard.replicas;
-            let majority = pods.len() / 2 + 1;
+            let majority = majority_of(pods);
             let answers = self.command_all(pods, &kind, majority).await;
             // Any replica may lag or have lost its disk, so one with records decides.
             let mut facts = answers.results.values().filter_map(|it| it.facts.as_ref());
@@ -197,7 +197,7 @@ impl RemoteShards {
         tokio::select! {
             biased;
             disk = self.disk(pod) => disk,
-            () = self.until_silent(pod) => Err("no response".to_owned()),
+            () = self.until_silent(pod) => Err(SILENT.to_owned()),
         }
     }
 

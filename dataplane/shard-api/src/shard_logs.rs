@@ -34,7 +34,7 @@ pub trait ShardLogs: Send + Sync + 'static {
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>>;
 
     /// Like [`Self::create`], for a child that may have had records. It starts empty only if all its pods answer,
-    /// and fails if gateways could open it and no pod has its log.
+    /// and fails if gateways could open it and no pod has its log, or a majority has lost it.
     fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
         self.create(target)
     }
@@ -69,6 +69,9 @@ pub enum LogsError {
     /// A command with a newer epoch was already applied. The caller must refresh the catalog.
     #[error("a command with a newer epoch was already applied")]
     StaleEpoch,
+    /// The lost replicas of a child were enough to acknowledge records. Only their volumes or a forced recovery help.
+    #[error("most replicas of the shard are lost, and they may have had records")]
+    MajorityLost,
     /// The log failed, or its response was lost. The caller can retry.
     #[error("shard log command failed: {}", with_causes(&**.0))]
     Failed(Box<dyn std::error::Error + Send + Sync>),

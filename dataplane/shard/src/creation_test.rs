@@ -332,6 +332,38 @@ async fn a_child_that_gateways_could_open_does_not_start_empty_again() {
 }
 
 #[tokio::test]
+async fn a_child_keeps_its_unused_log_if_the_lost_disks_could_acknowledge_records() {
+    let cluster = cluster_of(3).await;
+    let replaced = |ordinal: usize| ReplicaId {
+        node: 90 + ordinal as u64,
+        pod: pod(ordinal),
+    };
+    let survivor_of = async |uid: u128, third: ReplicaId| {
+        let shard = Shard {
+            created: Timestamp::from_millis(1_700_000_000_001),
+            ..child(&cluster, uid, 3)
+        };
+        let members = [disk(0), replaced(1), third];
+        for kind in [Step::Promise, Step::Accept, Step::Create] {
+            assert!(step(&cluster, &shard, 0, kind, &members).await);
+        }
+        shard
+    };
+    let logs = &cluster.logs;
+    let lost = survivor_of(0, replaced(2)).await;
+    let before = stored_members(&cluster, &lost).await;
+    let target = ShardTarget::of(&cluster.stream, &lost);
+    let result = logs.create_again(target).await;
+    assert!(matches!(result, Err(LogsError::MajorityLost)), "{result:?}");
+    assert_eq!(stored_members(&cluster, &lost).await, before);
+    // With a placeholder, every majority includes the survivor.
+    let unused = survivor_of(1, ReplicaId::placeholder(0, pod(2))).await;
+    let target = ShardTarget::of(&cluster.stream, &unused);
+    logs.create_again(target).await.expect("it had no record");
+    assert!(holders(&cluster, &unused).await.len() >= 2);
+}
+
+#[tokio::test]
 async fn the_commands_of_many_shards_share_messages() {
     let cluster = cluster_of(3).await;
     let shards: Vec<_> = (0..200).map(|uid| child(&cluster, uid, 3)).collect();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use anabranch_domain::catalog::{
@@ -79,6 +79,8 @@ struct Cluster {
     clock: Arc<Ticking>,
     shards: Arc<ShardRegistry>,
     steps_left: AtomicUsize,
+    /// A child that has lost its majority, and whose last replica has missed the activation.
+    lost_child: OnceLock<ShardId>,
 }
 
 impl Cluster {
@@ -97,6 +99,7 @@ impl Cluster {
             clock,
             shards: Arc::new(shards),
             steps_left: AtomicUsize::new(usize::MAX),
+            lost_child: OnceLock::new(),
         });
         let create = CreateStream {
             name: name(),
@@ -244,7 +247,17 @@ type Answer<'a, T> = BoxFuture<'a, Result<T, LogsError>>;
 
 impl ShardLogs for Cluster {
     fn facts<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, Option<ShardFacts>> {
+        if self.lost_child.get() == Some(&target.shard.id) {
+            return Box::pin(async { Ok(None) });
+        }
         self.shards.facts(target)
+    }
+
+    fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
+        if self.lost_child.get() == Some(&target.shard.id) {
+            return Box::pin(async { Err(LogsError::MajorityLost) });
+        }
+        self.create(target)
     }
 
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
@@ -466,6 +479,19 @@ async fn a_restored_catalog_does_not_open_a_child_that_is_closed_by_now() {
     *cluster.newest.lock().expect("no panic") = backup;
     assert!(!cluster.execute(usize::MAX).await);
     assert_eq!(stream(&*cluster).open_shards.ids(), [id(0), id(1)]);
+}
+
+/// Only an open shard is reported as lost, and can be recovered by force.
+#[tokio::test]
+async fn the_catalog_opens_a_child_that_has_lost_its_majority() {
+    let cluster = Cluster::with_two_shards().await;
+    assert!(!cluster.reshard(split(0, HashKey::new(7)), 2).await);
+    cluster.lost_child.set(id(2)).expect("the first");
+    assert!(cluster.execute(usize::MAX).await);
+    assert_eq!(stream(&*cluster).open_shards.ids(), [id(2), id(3), id(1)]);
+    let logs = cluster.logs().await;
+    assert_eq!(logs[2].summary.phase, ShardPhase::AwaitingActivation);
+    assert_eq!(logs[3].summary.phase, ShardPhase::Open);
 }
 
 #[tokio::test]

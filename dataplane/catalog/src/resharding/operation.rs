@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use anabranch_domain::catalog::{ChangeError, FinishedOperation, RunningOperation, Shard, Stream};
 use anabranch_domain::reshard::{ShardFacts, Step, last_arrival, next_steps};
-use anabranch_domain::{ShardId, ShardPhase, ShardUid};
+use anabranch_domain::{ShardId, ShardPhase, ShardUid, Timestamp};
 use anabranch_shard_api::{LogsError, ShardTarget};
 use futures_util::future::{join_all, try_join_all};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::executor::pass;
 use super::{Executor, ReshardError, failpoints};
@@ -18,6 +18,13 @@ const ATTEMPTS_MAX: usize = 12;
 
 /// The states of the logs that exist.
 type Facts = HashMap<ShardUid, ShardFacts>;
+
+/// What is assumed of a child that gateways may have opened before it lost its majority. The catalog then opens it too, so
+/// that it is reported and recovered like any other shard without a majority.
+const LOST_CHILD: ShardFacts = ShardFacts {
+    phase: ShardPhase::Open,
+    last_arrival: Timestamp::EPOCH,
+};
 
 impl Executor {
     /// Creates the missing logs of the children. Puts do not wait for this.
@@ -31,7 +38,8 @@ impl Executor {
         self.read_facts(stream, &members, &mut facts).await?;
         let mut steps = next_steps(stream, operation, |uid| facts.get(&uid).copied());
         steps.retain(|step| matches!(step, Step::CreateLog { .. }));
-        self.execute_all(stream, operation, &facts, steps).await
+        self.execute_all(stream, operation, &facts, steps).await?;
+        Ok(())
     }
 
     /// Executes the remaining steps, until the parents are closed and the children are active.
@@ -61,7 +69,11 @@ impl Executor {
                 });
             }
             changed = steps.iter().map(Step::shard).collect();
-            self.execute_all(stream, operation, &facts, steps).await?;
+            for child in self.execute_all(stream, operation, &facts, steps).await? {
+                warn!(stream = %stream.name, shard = %child, "a child shard has lost most of its replicas, and may have had records");
+                facts.insert(find_shard(stream, child)?.uid, LOST_CHILD);
+                changed.retain(|id| *id != child);
+            }
         }
         Err(ReshardError::Unconfirmed(operation.epoch))
     }
@@ -84,17 +96,25 @@ impl Executor {
         Ok(())
     }
 
-    /// A step that fails must not cancel the others: puts may wait for them.
+    /// Returns the children that have lost their majority. A step that fails must not cancel the others: puts may wait for them.
     async fn execute_all(
         &self,
         stream: &Stream,
         operation: &RunningOperation,
         facts: &Facts,
         steps: Vec<Step>,
-    ) -> Result<(), ReshardError> {
+    ) -> Result<Vec<ShardId>, ReshardError> {
+        let shards: Vec<_> = steps.iter().map(Step::shard).collect();
         let steps = steps.into_iter();
         let results = join_all(steps.map(|step| self.execute(stream, operation, facts, step)));
-        results.await.into_iter().collect()
+        let mut lost = Vec::new();
+        for (shard, result) in shards.into_iter().zip(results.await) {
+            match result {
+                Err(ReshardError::Logs(LogsError::MajorityLost)) => lost.push(shard),
+                result => result?,
+            }
+        }
+        Ok(lost)
     }
 
     async fn execute(

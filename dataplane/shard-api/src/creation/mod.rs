@@ -23,11 +23,11 @@ use anabranch_domain::catalog::ShardStatus;
 use anabranch_domain::reshard::ShardFacts;
 use tokio::time::sleep;
 
-use self::survey::{Decision, Proposal, Survey, majority_of};
+use self::survey::{Decision, Proposal, Survey};
 use crate::proto::command::Kind;
 use crate::proto::creation_request::Step;
 use crate::remote::RemoteShards;
-use crate::remote_commands::describe_failures;
+use crate::remote_commands::{describe_failures, majority_of};
 use crate::remote_logs::pod_error;
 use crate::shard_logs::{LogsError, ShardTarget};
 use crate::{messages, proto as pb};
@@ -99,6 +99,13 @@ impl RemoteShards {
                 Decision::Wait => return Err(failure(target, &promises)),
                 Decision::Outbid => {}
                 Decision::Discard { pods, members } => {
+                    // Gateways may have opened such a child. An empty log would issue its sequence numbers again.
+                    if history == History::MayHaveRecords
+                        && target.shard.has_final_creation_time()
+                        && promises.has_lost_majority()
+                    {
+                        return Err(LogsError::MajorityLost);
+                    }
                     let request = Request {
                         members: &members,
                         ..Request::of(Step::Discard, ballot)

@@ -5,12 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{PodName, ReplicaId, ShardPhase, Timestamp};
 
-use crate::remote_commands::Answers;
+use crate::remote_commands::{Answers, majority_of};
 use crate::{Malformed, messages, proto as pb};
-
-pub(super) fn majority_of<T>(all: &[T]) -> usize {
-    all.len() / 2 + 1
-}
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Decision {
@@ -165,6 +161,18 @@ impl<'a> Survey<'a> {
     pub(super) fn is_created(&self) -> bool {
         self.logs()
             .any(|log| log.is_used || self.holder_count(&log.members) >= majority_of(&log.members))
+    }
+
+    /// Whether replaced disks are a majority of a log's members. They may have acknowledged records that no other member
+    /// has seen. The survey must be complete.
+    pub(super) fn has_lost_majority(&self) -> bool {
+        let is_lost = |member: &&pb::Replica| {
+            !ReplicaId::is_placeholder(member.node)
+                && self.replicas.iter().all(|it| it.id.node != member.node)
+        };
+        let mut members = self.logs().map(|log| &log.members);
+        !self.is_created()
+            && members.any(|all| all.iter().filter(is_lost).count() >= majority_of(all))
     }
 
     /// Whether the first member has missed the creation of an unused log. The others take it for their leader while its pod

@@ -393,7 +393,7 @@ async fn continues_at_every_stop(change: impl Fn() -> Change, knows: Knows) -> V
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_split_completes_wherever_the_executor_stops() {
     for knows in [Knows::TheChildren, Knows::NothingOfTheReshard] {
         let closed = continues_at_every_stop(|| split(0, HashKey::new(7)), knows).await;
@@ -401,7 +401,7 @@ async fn a_split_completes_wherever_the_executor_stops() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_completes_also_if_only_one_parent_is_closed() {
     for knows in [Knows::TheChildren, Knows::NothingOfTheReshard] {
         let closed = continues_at_every_stop(|| merge(0, 1), knows).await;
@@ -409,7 +409,7 @@ async fn a_merge_completes_also_if_only_one_parent_is_closed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_finds_several_generations_and_merges_the_right_parents() {
     let cluster = Cluster::with_two_shards().await;
     let before = Arc::new(Outdated(cluster.snapshot()));
@@ -427,7 +427,7 @@ async fn a_gateway_finds_several_generations_and_merges_the_right_parents() {
     assert_eq!(shown(&*gateway), shown(&*cluster));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_does_not_guess_between_logs_with_one_shard_id() {
     let cluster = Cluster::with_two_shards().await;
     let before = cluster.snapshot();
@@ -449,7 +449,7 @@ async fn a_gateway_does_not_guess_between_logs_with_one_shard_id() {
 }
 
 /// That operator changes their creation time, and so their sequence numbers, when it opens them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_leaves_the_children_of_an_operator_of_release_0_3_alone() {
     let cluster = Cluster::with_two_shards().await;
     let before = Arc::new(Outdated(cluster.snapshot()));
@@ -469,7 +469,7 @@ async fn a_gateway_leaves_the_children_of_an_operator_of_release_0_3_alone() {
     assert_eq!(stream(&*gateway).open_shards.ids(), [id(0), id(1)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restored_catalog_does_not_open_a_child_that_is_closed_by_now() {
     let cluster = Cluster::with_two_shards().await;
     assert!(!cluster.reshard(split(0, HashKey::new(7)), 2).await);
@@ -482,7 +482,7 @@ async fn a_restored_catalog_does_not_open_a_child_that_is_closed_by_now() {
 }
 
 /// Only an open shard is reported as lost, and can be recovered by force.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_catalog_opens_a_child_that_has_lost_its_majority() {
     let cluster = Cluster::with_two_shards().await;
     assert!(!cluster.reshard(split(0, HashKey::new(7)), 2).await);
@@ -494,7 +494,7 @@ async fn the_catalog_opens_a_child_that_has_lost_its_majority() {
     assert_eq!(logs[3].summary.phase, ShardPhase::Open);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_cannot_rule_out_new_shards_while_the_pods_are_silent() {
     let cluster = Cluster::with_two_shards().await;
     let silent = Arc::new(Listed(Vec::new()));

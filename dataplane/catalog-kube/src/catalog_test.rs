@@ -34,6 +34,8 @@ struct ServerState {
     concurrent_patch: Option<(String, Value)>,
     /// An object that another client changes after each request.
     contended: Option<String>,
+    /// An object whose patches it refuses.
+    forbidden: Option<String>,
     /// Whether it drops `spec.archive`, as with the CRDs of `743f1a3`.
     has_old_crds: bool,
     patches: usize,
@@ -82,6 +84,9 @@ impl Server {
             }
             Method::PATCH => {
                 state.patches += 1;
+                if state.forbidden.as_ref() == Some(&path) {
+                    return refused(StatusCode::FORBIDDEN);
+                }
                 if let Some((path, patch)) = state.concurrent_patch.take() {
                     state.patch(path, &patch);
                 }

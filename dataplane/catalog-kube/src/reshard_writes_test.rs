@@ -189,3 +189,23 @@ async fn a_parent_shows_that_it_is_sealing_once_its_split_lasts() {
         assert_eq!(operator.status(parent)["phase"], phase);
     }
 }
+
+#[tokio::test]
+async fn a_refused_report_does_not_skip_the_others_of_its_batch() {
+    let count = u32::try_from(HEALTH_WRITES_MAX).expect("small");
+    let operator = Operator::with_shards(count).await;
+    operator.server.0.lock().expect("not poisoned").forbidden = Some(format!("{SHARDS}/clicks-0"));
+    let stream = operator.stream();
+    let reports = stream.shards.keys().map(|shard| VoterReport {
+        stream: stream.name.clone(),
+        shard: *shard,
+        leader: None,
+        voters: pods()[..1].to_vec(),
+    });
+    let reports: Vec<_> = reports.collect();
+    let written = operator.catalog.report_voters(&reports).await;
+    written.expect_err("the first write is refused");
+    for shard in stream.shards.keys().skip(1) {
+        assert_eq!(operator.status(*shard)["voters"], json!(["p-0"]));
+    }
+}

@@ -75,7 +75,8 @@ impl KubernetesCatalog {
         self.execute_all(planned()).await
     }
 
-    /// Makes writes to different shards at the same time. Their responses make one snapshot.
+    /// Makes writes to different shards at the same time. Their responses make one snapshot. Up to [`HEALTH_WRITES_MAX`]
+    /// writes all start before the first can fail, so a refused one skips no other.
     pub(crate) async fn execute_all(&self, planned: Vec<Planned>) -> Result<(), CatalogError> {
         let mut all = Planned {
             writes: Vec::new(),

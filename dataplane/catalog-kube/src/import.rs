@@ -140,7 +140,7 @@ fn shard_writes(
     let (owner, pool) = (object.name_any(), names.pool(&object.name_any()));
     let mut all = Vec::new();
     for shard in shards {
-        let name = shard_object(&owner, shard);
+        let name = shard_object(&owner, shard.id);
         let closed_at = closing_in_spec(shard);
         let mut spec = rendering::new_shard_spec(shard, &owner, &stream.name, stream.uid, &pool);
         if let Some(closed_at) = closed_at {

@@ -300,7 +300,7 @@ impl View {
         let known = self
             .objects
             .shards
-            .get(&format!("{object}-{}", shard.index()))?;
+            .get(&writes::shard_object(&object, shard))?;
         Some((object, known))
     }
 

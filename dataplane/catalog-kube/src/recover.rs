@@ -146,7 +146,7 @@ fn shard_writes(
 ) -> Vec<Write> {
     let write = |shard: &Shard, verb| Write {
         kind: Kind::Shard,
-        name: shard_object(stream, shard),
+        name: shard_object(stream, shard.id),
         stream: stream.to_owned(),
         verb,
     };

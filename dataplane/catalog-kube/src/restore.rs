@@ -49,7 +49,7 @@ impl KubernetesCatalog {
                     .collect();
                 let role = Role::Operator;
                 all.extend(writes(&before, &snapshot, &touched, role, &names, new));
-                let shards = missing.iter().map(|shard| shard_object(&stream, shard));
+                let shards = missing.iter().map(|shard| shard_object(&stream, shard.id));
                 let shards = shards.collect();
                 restored.push(Restored { stream, shards });
             }

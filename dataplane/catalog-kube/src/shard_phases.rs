@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::client::Planned;
 use crate::objects::Objects;
 use crate::shard_health::{HEALTH_WRITES_MAX, status_write};
+use crate::writes::shard_object;
 use crate::{KubernetesCatalog, View, projection, rendering};
 
 /// An ordinary split or merge is over by then.
@@ -69,8 +70,7 @@ pub(crate) fn parents_closed_at(
 ) -> Option<Timestamp> {
     let mut last = None;
     for parent in &child.spec.parents {
-        let index = parent.parse::<ShardId>().ok()?.index();
-        let name = format!("{}-{index}", child.spec.stream);
+        let name = shard_object(&child.spec.stream, parent.parse().ok()?);
         let closed_at = objects.shards.get(&name)?.status.as_ref()?.closed_at?;
         last = last.max(Some(projection::time(closed_at)));
     }

@@ -8,7 +8,7 @@ use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, ReshardStatus,
     Shard, ShardStatus, Snapshot, Stream, StreamStatus,
 };
-use anabranch_domain::{ConsumerArn, ConsumerName, StreamName, StreamUid};
+use anabranch_domain::{ConsumerArn, ConsumerName, ShardId, StreamName, StreamUid};
 use serde_json::{Value, json};
 
 use super::{NUMBER_ANNOTATION, NewStreamDefaults, account, rendering};
@@ -76,8 +76,8 @@ pub(crate) trait Names {
 }
 
 /// The name of a new `Shard` object.
-pub(crate) fn shard_object(stream: &str, shard: &Shard) -> String {
-    format!("{stream}-{}", shard.id.index())
+pub(crate) fn shard_object(stream: &str, shard: ShardId) -> String {
+    format!("{stream}-{}", shard.index())
 }
 
 pub(crate) fn consumer_object(stream: &str, consumer: &str) -> String {
@@ -319,7 +319,7 @@ impl<'a> Planner<'a> {
         let stream = self.names.stream(name);
         match (old, new) {
             (None, Some(new)) => {
-                let object = shard_object(&stream, new);
+                let object = shard_object(&stream, new.id);
                 let after = self.streams(name).1;
                 let uid = after.map_or(StreamUid::from_bits(0), |it| it.uid);
                 let pool = self.names.pool(&stream);
@@ -332,7 +332,7 @@ impl<'a> Planner<'a> {
                 self.patch_status(Kind::Shard, &object, &stream, status);
             }
             (Some(old), Some(new)) => {
-                let object = shard_object(&stream, new);
+                let object = shard_object(&stream, new.id);
                 let spec = merge_patch(&rendering::shard_spec(old), &rendering::shard_spec(new));
                 self.patch(Kind::Shard, &object, &stream, spec);
                 // The complete status instead of a difference: the phase is derived from other objects, so the stored
@@ -343,7 +343,7 @@ impl<'a> Planner<'a> {
                 self.patch_status(Kind::Shard, &object, &stream, status);
             }
             (Some(old), None) => {
-                let object = shard_object(&stream, old);
+                let object = shard_object(&stream, old.id);
                 self.push(Kind::Shard, object, &stream, Verb::Delete);
             }
             (None, None) => {}
@@ -364,7 +364,7 @@ impl<'a> Planner<'a> {
         };
         let shards = after.shards.values();
         for shard in shards.filter(|it| it.status == ShardStatus::Open) {
-            let object = shard_object(&stream, shard);
+            let object = shard_object(&stream, shard.id);
             if !self.names.is_shown_as_open(&object) {
                 let status = Some(rendering::shard_status(shard));
                 self.patch_status(Kind::Shard, &object, &stream, status);

@@ -132,6 +132,7 @@ impl ShardManifest {
     ) -> Result<(), StoreError> {
         let mut set = WriteSet::new();
         set.put_critical(Family::Catalog, key(uid), shard.encode_to_vec());
+        // One commit stores the entry and deletes the agreement on the initial members, which the entry now names.
         self.agreements.end_with(uid, set).await?;
         prepare();
         let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);

@@ -208,6 +208,34 @@ def test_a_removed_key_of_records_in_the_middle_of_a_chunk_is_reported_until_it_
     site.run("backup", "status", site.url)
 
 
+def test_a_damaged_chunk_does_not_end_the_search_for_a_removed_key(site: Site) -> None:
+    old, new = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {old}")
+    flags = ("--encryption-keys", str(keys), *recovery_key(site))
+    kinesis = site.start(*flags)
+    put_encrypted(kinesis)
+    close_first_shard(site, kinesis)
+    site.back_up()
+    assert site.server.stop() == 0
+
+    intact = {chunk: chunk.read_bytes() for chunk in site.objects("shards")}
+    for chunk, content in intact.items():
+        chunk.write_bytes(content[:12] + bytes([content[12] ^ 1]) + content[13:])
+    keys.write_text(f"default: {new}")
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    # The server may repair the chunk first.
+    names_a_key = re.compile(f"{MISSING}|the search for such records cannot end").search
+    k.eventually(lambda: names_a_key(overview(site)), what="the damaged chunk")
+    assert site.server.stop() == 0
+    assert names_a_key(site.run("backup", "status", site.url, code=3).stdout)
+
+    for chunk, content in intact.items():
+        chunk.write_bytes(content)
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    k.eventually(lambda: MISSING in overview(site), what="the removed key, after the repair")
+
+
 def test_the_backup_is_good_again_after_the_removal_of_an_unused_key(site: Site) -> None:
     used, unused = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
     keys = site.scratch / "keys.yaml"

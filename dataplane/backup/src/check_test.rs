@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::findings::Findings;
-use crate::key_check::KeyCheck;
+use crate::key_check::{KeyCheck, Verdict};
 use crate::key_removal::KeyRemoval;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
@@ -555,7 +555,10 @@ async fn check_keys(site: &Chunked, check: &mut KeyCheck, key: &str) -> (bool, u
     let (before, newest) = (site.listings(), (&site.point, &site.catalog));
     let known = vec![key.to_owned()];
     let found = check.run(&site.bucket, newest, known, None).await;
-    (matches!(found, Ok(None)), site.listings() - before)
+    (
+        matches!(found, Ok(Verdict::Passed)),
+        site.listings() - before,
+    )
 }
 
 #[tokio::test]
@@ -615,7 +618,10 @@ fn add_encrypted_chunk(site: &mut Chunked, secret: u8) -> ChunkName {
     let (entry, _) = batch.finish(shard, place).place_as_entry(shard, position);
     let (name, bytes) = build_chunk(&[entry], None);
     site.backend.0.insert(&name.to_string(), bytes);
-    site.point.shards.get_mut(&shard).unwrap().end_index = name.end_index;
+    let span = site.point.shards.get_mut(&shard).unwrap();
+    span.end_index = name.end_index;
+    span.next_ordinal = name.next_ordinal;
+    span.last_arrival = START;
     name
 }
 
@@ -625,21 +631,119 @@ async fn a_full_key_check_finds_a_key_in_the_middle_of_a_shard_behind_a_damaged_
     let chunks = [1, 1, 2, 3].map(|secret| add_encrypted_chunk(&mut site, secret));
     let zeros = vec![0_u8; usize::try_from(chunks[1].bytes).unwrap()];
     site.backend.0.insert(&chunks[1].to_string(), zeros.into());
+
+    let sampled = verdict(&site, &mut KeyCheck::default(), &[1, 3]).await;
+    assert!(matches!(sampled, Verdict::Passed));
+    let found = verdict(&site, &mut KeyCheck::full(), &[1, 3]).await;
+    assert!(matches!(found, Verdict::Missing(it) if it.text.contains(&fingerprint_of(2))));
+}
+
+async fn verdict(site: &Chunked, check: &mut KeyCheck, secrets: &[u8]) -> Verdict {
+    let known = secrets.iter().copied().map(fingerprint_of).collect();
     let newest = (&site.point, &site.catalog);
-    let without_middle = [1, 3].map(fingerprint_of).to_vec();
+    check.run(&site.bucket, newest, known, None).await.unwrap()
+}
 
-    let mut sample = KeyCheck::default();
-    let found = sample
-        .run(&site.bucket, newest, without_middle.clone(), None)
-        .await;
-    assert!(found.unwrap().is_none());
+#[tokio::test]
+async fn an_unreadable_chunk_blocks_a_full_key_check_until_it_is_repaired_or_has_expired() {
+    let changes: [fn(&mut Vec<u8>); 5] = [
+        |it| it.fill(0),
+        // A block.
+        |it| it[12] ^= 1,
+        // The version.
+        |it| *it.iter_mut().nth_back(3).unwrap() ^= 2,
+        |it| it.truncate(9),
+        // Stands for a deletion.
+        Vec::clear,
+    ];
+    for change in changes {
+        for (secret, expires) in [(1, false), (2, false), (2, true)] {
+            let (mut site, _) = encrypted_site();
+            let chunk = [1, secret, 1].map(|it| add_encrypted_chunk(&mut site, it))[1];
+            let name = chunk.to_string();
+            let intact = site.backend.0.objects()[&name].clone();
+            let mut bytes = intact.to_vec();
+            change(&mut bytes);
+            site.backend.0.remove(&name);
+            if !bytes.is_empty() {
+                site.backend.0.insert(&name, bytes.into());
+            }
+            let mut full = KeyCheck::full();
+            for _ in 0..2 {
+                let found = verdict(&site, &mut full, &[1]).await;
+                let folder = chunk.shard.to_string();
+                assert!(matches!(found, Verdict::Unreadable(it) if it.contains(&folder)));
+            }
+            if expires {
+                site.point.shards.get_mut(&chunk.shard).unwrap().start_index = chunk.end_index;
+            } else {
+                site.backend.0.insert(&name, intact);
+            }
+            let found = verdict(&site, &mut full, &[1]).await;
+            if secret == 2 && !expires {
+                assert!(matches!(found, Verdict::Missing(_)));
+            } else {
+                assert!(matches!(found, Verdict::Passed));
+            }
+        }
+    }
+}
 
+#[tokio::test]
+async fn a_full_key_check_counts_the_entries_of_a_tail_only_if_it_can_read_them() {
+    let (mut site, _) = encrypted_site();
+    let chunk = add_encrypted_chunk(&mut site, 1).to_string();
+    let intact = site.backend.0.objects()[&chunk].clone();
+    site.backend.0.remove(&chunk);
+    let tail = round_name(TAILS, 1, 0, "pod");
+    let mut damaged = intact.to_vec();
+    damaged[12] ^= 1;
+    site.backend.0.insert(&tail, damaged.into());
     let mut full = KeyCheck::full();
-    let found = full.run(&site.bucket, newest, without_middle, None).await;
-    assert!(found.unwrap().unwrap().text.contains(&fingerprint_of(2)));
-    let all = [1, 2, 3].map(fingerprint_of).to_vec();
-    let found = full.run(&site.bucket, newest, all, None).await;
-    assert!(found.unwrap().is_none());
+    let found = verdict(&site, &mut full, &[1]).await;
+    assert!(matches!(found, Verdict::Unreadable(it) if it.contains(&tail)));
+    site.backend.0.insert(&tail, intact);
+    let found = verdict(&site, &mut full, &[1]).await;
+    assert!(matches!(found, Verdict::Passed));
+}
+
+#[tokio::test]
+async fn a_chunk_that_a_key_check_cannot_read_is_reported_until_a_check_passes() {
+    let (mut site, _) = encrypted_site();
+    let name = [1, 1].map(|it| add_encrypted_chunk(&mut site, it))[0].to_string();
+    let mut bytes = site.backend.0.objects()[&name].to_vec();
+    bytes[12] ^= 1;
+    site.backend.0.insert(&name, bytes.into());
+    let mut findings = Findings::default();
+    findings.note_key_check(verdict(&site, &mut KeyCheck::default(), &[1]).await);
+    assert!(findings.check_problem().unwrap().contains(&name));
+    assert_eq!(findings.missing_key, None);
+
+    let keys = [1, 2].map(fingerprint_of);
+    findings.key_removal.note_change(&keys, &keys[..1], 0);
+    findings.note_key_check(verdict(&site, &mut KeyCheck::full(), &[1]).await);
+    let text = findings.missing_key.clone().unwrap();
+    assert!(text.contains(&name) && text.split(' ').any(|it| it == keys[1]));
+    findings.note_key_check(Verdict::Passed);
+    assert_eq!(findings.check_problem(), None);
+    assert_eq!(findings.missing_key, None);
+}
+
+#[tokio::test]
+async fn a_start_that_cannot_read_the_earlier_keys_asks_for_a_full_key_check() {
+    for folder in [None, Some("catalogs/"), Some("points/")] {
+        let mut site = Site::new();
+        site.round().await;
+        for name in folder.map(|it| site.names(it)).unwrap_or_default() {
+            site.backend.insert(&name, "damaged".into());
+        }
+        site.backup = Site::start(&site.quiet, &site.clock);
+        site.round().await;
+        let point = restore::find(&site.bucket, None, None).await.unwrap().point;
+        let read = crate::objects::read(&site.bucket, &point.catalog).await;
+        let object: crate::objects::CatalogObject = read.unwrap();
+        assert_eq!(object.removed_keys.is_empty(), folder.is_none());
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anabranch_domain::backup::{BackupStatus, FullCheck};
 use anabranch_domain::{ShardUid, StreamUid};
 
-use crate::key_check::{KeyUse, MissingKey};
+use crate::key_check::{KeyUse, Verdict};
 use crate::key_removal::KeyRemoval;
 
 #[derive(Debug, Default)]
@@ -20,14 +20,35 @@ pub(crate) struct Findings {
     pub missing_key: Option<String>,
     /// An entry that needs the missing key.
     pub missing_key_use: Option<KeyUse>,
+    /// Why the last key check could not read some records.
+    pub unread_records: Option<String>,
     pub key_removal: KeyRemoval,
     pub rolled_back: BTreeSet<StreamUid>,
 }
 
 impl Findings {
-    pub(crate) fn set_missing_key(&mut self, missing: Option<MissingKey>) {
-        self.missing_key = missing.as_ref().map(|it| it.text.clone());
-        self.missing_key_use = missing.map(|it| it.needed_by);
+    pub(crate) fn note_key_check(&mut self, verdict: Verdict) {
+        self.missing_key = None;
+        self.missing_key_use = None;
+        self.unread_records = None;
+        match verdict {
+            Verdict::Passed => {}
+            Verdict::Missing(missing) => {
+                self.missing_key = Some(missing.text);
+                self.missing_key_use = Some(missing.needed_by);
+            }
+            Verdict::Unreadable(reason) => {
+                self.missing_key = self.key_removal.describe_blocked(&reason);
+                self.unread_records =
+                    Some(format!("the keys of some records are unknown: {reason}"));
+            }
+        }
+    }
+
+    /// Why a check of objects or of keys has no result.
+    pub(crate) fn check_problem(&self) -> Option<String> {
+        let problem = self.check_error.as_ref().or(self.unread_records.as_ref());
+        problem.cloned()
     }
 
     /// Those of the process that had `status`. A check counts only for its generation.

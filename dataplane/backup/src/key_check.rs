@@ -2,12 +2,14 @@
 //!
 //! It reads the entries that only tails have, and then the chunks. A sample reads one block at each end of a shard's chunks: a key that
 //! was removed too early mostly shows at the oldest records, and a new key file at the newest. A full check reads all blocks.
+//!
+//! **Invariant:** a full check passes only if it has read each unexpired entry of the point from some object.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use anabranch_bucket::{Block, Bucket, BucketError, CHUNKS_PAGE};
-use anabranch_domain::backup::Point;
+use anabranch_domain::backup::{Coverage, Point};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::retention::trim_horizon;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
@@ -20,6 +22,7 @@ use tracing::warn;
 
 use crate::key_removal::describe_unchecked;
 use crate::restore::Found;
+use crate::survey::Gap;
 use crate::tail_reads::needed_entries;
 use crate::{BackupError, Survey};
 
@@ -64,6 +67,32 @@ pub(crate) struct MissingKey {
     pub needed_by: KeyUse,
 }
 
+pub(crate) enum Verdict {
+    Passed,
+    Missing(MissingKey),
+    /// The readable records need no other key. The text says why other records are unreadable.
+    Unreadable(String),
+}
+
+impl Verdict {
+    /// Returns any other error.
+    fn of_damage(error: BucketError) -> Result<Self, BucketError> {
+        if error.is_damage() {
+            Ok(Self::Unreadable(error.to_string()))
+        } else {
+            Err(error)
+        }
+    }
+}
+
+/// What a check need not read again while the keys stay the same. Requests cost money.
+#[derive(Default)]
+struct Passed {
+    shards: HashSet<ShardUid>,
+    /// Of the other shards.
+    entries: HashMap<ShardUid, Coverage>,
+}
+
 /// Which blocks of a shard's chunks a check reads.
 #[derive(Clone, Copy, Default)]
 enum Extent {
@@ -78,8 +107,8 @@ pub(crate) struct KeyCheck {
     extent: Extent,
     /// The fingerprints that the last check had, and when the next one is due.
     last: Option<(Vec<String>, Instant)>,
-    /// Where the last check has met a problem. With the same keys, the next one continues there, because requests cost money.
-    stopped_at: Option<ShardUid>,
+    /// Since the last check that has passed.
+    passed: Passed,
 }
 
 impl KeyCheck {
@@ -102,24 +131,14 @@ impl KeyCheck {
         (point, catalog): (&Point, &Snapshot),
         known: Vec<String>,
         earlier: Option<KeyUse>,
-    ) -> Result<Option<MissingKey>, BackupError> {
+    ) -> Result<Verdict, BackupError> {
         if self.last.as_ref().is_some_and(|(keys, _)| *keys != known) {
-            self.stopped_at = None;
+            self.passed = Passed::default();
         }
-        let remaining = earlier.and_then(|it| KeysOfPoint::new(point, catalog, &known).lack(it));
-        let found = match remaining {
-            Some(missing) => Ok(Some(missing)),
-            None => {
-                missing_key(
-                    bucket,
-                    point,
-                    catalog,
-                    &known,
-                    self.extent,
-                    &mut self.stopped_at,
-                )
-                .await
-            }
+        let search = Search::new(bucket, point, catalog, &known);
+        let found = match earlier.and_then(|it| search.keys.lack(it)) {
+            Some(missing) => Ok(Verdict::Missing(missing)),
+            None => Box::pin(search.run(self.extent, &mut self.passed)).await,
         };
         if let Err(error) = &found {
             let error = with_causes(error);
@@ -129,7 +148,7 @@ impl KeyCheck {
             );
         }
         let pause = match found {
-            Ok(None) => PAUSE,
+            Ok(Verdict::Passed) => PAUSE,
             _ => PAUSE_AFTER_PROBLEM,
         };
         self.last = Some((known, Instant::now() + pause));
@@ -160,19 +179,16 @@ pub async fn still_missing_key(
         return Ok(Some(finding.clone()));
     }
     // The finding names only the first key that was missing.
-    let missing = missing_key(
-        bucket,
-        &found.point,
-        &found.snapshot,
-        known,
-        Extent::Ends,
-        &mut None,
-    )
-    .await?;
+    let search = Search::new(bucket, &found.point, &found.snapshot, known);
+    let missing = match Box::pin(search.run(Extent::Ends, &mut Passed::default())).await? {
+        Verdict::Missing(missing) => Some(missing.text),
+        // No key would make these records readable.
+        Verdict::Passed | Verdict::Unreadable(_) => None,
+    };
     // A restore does not wait for a full check.
     let unchecked = found.removed_keys.iter().find(|it| !known.contains(it));
     let unchecked = unchecked.map(|it| describe_unchecked(it));
-    Ok(missing.map(|it| it.text).or(unchecked))
+    Ok(missing.or(unchecked))
 }
 
 /// Compares the entries of a point with a list of keys.
@@ -214,125 +230,219 @@ impl<'a> KeysOfPoint<'a> {
     }
 }
 
-async fn missing_key(
-    bucket: &Bucket,
-    point: &Point,
-    catalog: &Snapshot,
-    known: &[String],
-    extent: Extent,
-    place: &mut Option<ShardUid>,
-) -> Result<Option<MissingKey>, BackupError> {
-    // Tails come first, because their entries may move into chunks meanwhile.
-    if place.is_none()
-        && let Some(missing) = Box::pin(missing_in_tails(bucket, point, catalog, known)).await?
-    {
-        return Ok(Some(missing));
-    }
-    Ok(missing_in_chunks(bucket, point, catalog, known, extent, place).await?)
+/// One pass over the objects of a point. It continues after an unreadable object, because a missing key is the more urgent finding.
+struct Search<'a> {
+    bucket: &'a Bucket,
+    catalog: &'a Snapshot,
+    keys: KeysOfPoint<'a>,
 }
 
-async fn missing_in_tails(
-    bucket: &Bucket,
-    point: &Point,
-    catalog: &Snapshot,
-    known: &[String],
-) -> Result<Option<MissingKey>, BackupError> {
-    let keys = KeysOfPoint::new(point, catalog, known);
-    let mut encrypted = point.clone();
-    (encrypted.shards)
-        .retain(|shard, span| span.next_ordinal > 0 && keys.streams.contains_key(shard));
-    if encrypted.shards.is_empty() {
-        return Ok(None);
-    }
-    let survey = Survey::without_old_archives(bucket, &encrypted, catalog).await?;
-    let mut tails = needed_entries(bucket, &encrypted, &survey);
-    while let Some((_, entries)) = tails.next().await {
-        let entries = match entries {
-            // The check for lost objects reports that.
-            Err(error) if error.is_loss() => continue,
-            entries => entries?,
-        };
-        if let Some(missing) = keys.first_missing(&entries) {
-            return Ok(Some(missing));
-        }
-    }
-    Ok(None)
-}
-
-async fn missing_in_chunks(
-    bucket: &Bucket,
-    point: &Point,
-    catalog: &Snapshot,
-    known: &[String],
-    extent: Extent,
-    place: &mut Option<ShardUid>,
-) -> Result<Option<MissingKey>, BucketError> {
-    let keys = KeysOfPoint::new(point, catalog, known);
-    let mut shards = Vec::new();
-    for stream in encrypted_streams(point, catalog) {
-        shards.extend(stream.shards.values().map(|shard| (stream, shard.uid)));
-    }
-    let passed = shards.iter().position(|it| Some(it.1) == *place);
-    for (stream, shard) in shards.split_off(passed.unwrap_or(0)) {
-        let Some(span) = point.shards.get(&shard) else {
-            continue;
-        };
-        *place = Some(shard);
-        let horizon = trim_horizon(point.stopped_at(), stream.retention_hours);
-        let since = horizon.max(span.expired_before);
-        let missing = match extent {
-            Extent::Ends => {
-                let used = unless_damaged(keys_at_ends(bucket, shard, span, since).await)?;
-                let mut used = used.into_iter().flatten();
-                let unknown = used.find(|it| !known.contains(&it.key));
-                unknown.map(|it| describe(it, stream))
-            }
-            Extent::All => Box::pin(missing_in_blocks(bucket, &keys, shard, span, since)).await?,
-        };
-        if missing.is_some() {
-            return Ok(missing);
-        }
-    }
-    *place = None;
-    Ok(None)
-}
-
-/// The check for lost objects reports damage, or a read does.
-fn unless_damaged<T>(read: Result<T, BucketError>) -> Result<Option<T>, BucketError> {
-    match read {
-        Err(error) if error.is_damage() => Ok(None),
-        read => read.map(Some),
-    }
-}
-
-/// Reads each block with records that arrived from `since` on. Holds one listing and one block at a time.
-async fn missing_in_blocks(
-    bucket: &Bucket,
-    keys: &KeysOfPoint<'_>,
+/// The part of a shard that a search covers.
+struct Retained<'a> {
     shard: ShardUid,
-    span: &ShardEnd,
+    span: &'a ShardEnd,
+    /// Earlier records have expired.
     since: Timestamp,
-) -> Result<Option<MissingKey>, BucketError> {
-    let mut from = span.start_index;
-    while from < span.end_index {
-        let mut page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
-        from = (page.get(CHUNKS_PAGE - 1)).map_or(span.end_index, |it| it.end_index);
-        page.retain(|it| has_records(it, span, since));
-        for chunk in &page {
-            let name = chunk.to_string();
-            let blocks = unless_damaged(blocks_with_records(bucket, chunk, since).await)?;
-            for block in blocks.unwrap_or_default() {
-                let Some(read) = unless_damaged(bucket.get_block(&name, &block).await)? else {
+}
+
+impl<'a> Search<'a> {
+    fn new(
+        bucket: &'a Bucket,
+        point: &'a Point,
+        catalog: &'a Snapshot,
+        known: &'a [String],
+    ) -> Self {
+        Self {
+            bucket,
+            catalog,
+            keys: KeysOfPoint::new(point, catalog, known),
+        }
+    }
+
+    async fn run(&self, extent: Extent, passed: &mut Passed) -> Result<Verdict, BackupError> {
+        // Tails come first, because their entries may move into chunks meanwhile.
+        let tail_damage = match Box::pin(self.read_tails(passed)).await? {
+            Verdict::Passed => None,
+            Verdict::Unreadable(reason) => Some(reason),
+            missing @ Verdict::Missing(_) => return Ok(missing),
+        };
+        let point = self.keys.point;
+        let mut shards = Vec::new();
+        for stream in encrypted_streams(point, self.catalog) {
+            shards.extend(stream.shards.values().map(|it| it.uid));
+        }
+        shards.retain(|it| !passed.shards.contains(it));
+        let mut unreadable = None;
+        for shard in shards {
+            let Some(span) = point.shards.get(&shard) else {
+                continue;
+            };
+            let stream = self.keys.streams[&shard];
+            let horizon = trim_horizon(point.stopped_at(), stream.retention_hours);
+            let since = horizon.max(span.expired_before);
+            let retained = Retained { shard, span, since };
+            let verdict = match extent {
+                Extent::Ends => self.read_ends(&retained).await?,
+                Extent::All => {
+                    let read = passed.entries.entry(shard).or_default();
+                    Box::pin(self.read_chunks(&retained, read)).await?
+                }
+            };
+            match verdict {
+                // Only a full check knows whether the shard needs the damaged tail.
+                Verdict::Passed if matches!(extent, Extent::Ends) && tail_damage.is_some() => {
+                    unreadable.clone_from(&tail_damage);
+                }
+                Verdict::Passed => {
+                    passed.shards.insert(shard);
+                    passed.entries.remove(&shard);
+                }
+                Verdict::Unreadable(reason) => unreadable = unreadable.or(Some(reason)),
+                Verdict::Missing(_) => return Ok(verdict),
+            }
+        }
+        if let Some(reason) = unreadable {
+            return Ok(Verdict::Unreadable(tail_damage.unwrap_or(reason)));
+        }
+        *passed = Passed::default();
+        Ok(Verdict::Passed)
+    }
+
+    async fn read_tails(&self, passed: &mut Passed) -> Result<Verdict, BackupError> {
+        let mut open = self.keys.point.clone();
+        open.shards.retain(|shard, span| {
+            span.next_ordinal > 0
+                && self.keys.streams.contains_key(shard)
+                && !passed.shards.contains(shard)
+        });
+        let mut verdict = Verdict::Passed;
+        if open.shards.is_empty() {
+            return Ok(verdict);
+        }
+        let survey = Survey::without_old_archives(self.bucket, &open, self.catalog).await?;
+        let mut tails = needed_entries(self.bucket, &open, &survey);
+        while let Some((_, entries)) = tails.next().await {
+            let entries = match entries {
+                // A chunk may have replaced the tail. Otherwise a full check misses its entries.
+                Err(BackupError::Bucket(BucketError::Missing { .. })) => continue,
+                Err(BackupError::Bucket(error)) if error.is_damage() => {
+                    verdict = Verdict::Unreadable(error.to_string());
                     continue;
-                };
-                let entries: Vec<Entry> = read.all().filter_map(Result::ok).collect();
-                if let Some(missing) = keys.first_missing(&entries) {
-                    return Ok(Some(missing));
+                }
+                entries => entries?,
+            };
+            if let Some(missing) = self.keys.first_missing(&entries) {
+                return Ok(Verdict::Missing(missing));
+            }
+            for key in entries.iter().map(Entry::key) {
+                let read = passed.entries.entry(key.shard).or_default();
+                read.add(key.index..key.index.saturating_add(1));
+            }
+        }
+        Ok(verdict)
+    }
+
+    /// Reads the first and the last block with retained records.
+    async fn read_ends(&self, retained: &Retained<'_>) -> Result<Verdict, BucketError> {
+        let Retained { shard, span, since } = *retained;
+        let chunks = chunks_at_ends(self.bucket, shard, span, since).await?;
+        let mut verdict = Verdict::Passed;
+        for (chunk, part) in [(chunks.first(), Part::First), (chunks.last(), Part::Last)] {
+            let Some(chunk) = chunk else { continue };
+            match self.read_chunk(chunk, part, since).await? {
+                Verdict::Passed => {}
+                unreadable @ Verdict::Unreadable(_) => verdict = unreadable,
+                missing @ Verdict::Missing(_) => return Ok(missing),
+            }
+        }
+        Ok(verdict)
+    }
+
+    /// Reads the chunks with retained records that `read` lacks, and adds them. Holds one listing and one block at a time.
+    async fn read_chunks(
+        &self,
+        retained: &Retained<'_>,
+        read: &mut Coverage,
+    ) -> Result<Verdict, BucketError> {
+        let Retained { shard, span, since } = *retained;
+        let mut damage = None;
+        let mut from = span.start_index;
+        while let Some(gap) = read.first_gap(from..span.end_index) {
+            let page = self
+                .bucket
+                .whole_chunks(shard, gap.start, CHUNKS_PAGE)
+                .await?;
+            for chunk in &page {
+                let indexes = chunk.first_index..chunk.end_index;
+                if chunk.last_time < since && chunk.next_ordinal > chunk.first_ordinal {
+                    // All earlier records have expired too.
+                    read.add(0..chunk.end_index);
+                }
+                if has_records(chunk, span, since) && read.first_gap(indexes.clone()).is_some() {
+                    match self.read_chunk(chunk, Part::All, since).await? {
+                        Verdict::Passed => {}
+                        Verdict::Unreadable(reason) => {
+                            damage = damage.or(Some(reason));
+                            continue;
+                        }
+                        missing @ Verdict::Missing(_) => return Ok(missing),
+                    }
+                }
+                if chunk.first_index < span.end_index {
+                    read.add(indexes);
                 }
             }
+            match page.get(CHUNKS_PAGE - 1) {
+                Some(last) if last.end_index < span.end_index => from = last.end_index,
+                _ => break,
+            }
         }
+        let has_retained = span.next_ordinal > span.start_ordinal && span.last_arrival >= since;
+        let unread = read.first_gap(span.start_index..span.end_index);
+        let Some(indexes) = unread.filter(|_| has_retained) else {
+            return Ok(Verdict::Passed);
+        };
+        let gap = Gap { shard, indexes };
+        let reason = damage.unwrap_or_else(|| gap.describe(self.catalog));
+        Ok(Verdict::Unreadable(reason))
     }
-    Ok(None)
+
+    async fn read_chunk(
+        &self,
+        chunk: &ChunkName,
+        part: Part,
+        since: Timestamp,
+    ) -> Result<Verdict, BucketError> {
+        let mut blocks = match blocks_with_records(self.bucket, chunk, since).await {
+            Ok(blocks) => blocks,
+            Err(error) => return Verdict::of_damage(error),
+        };
+        match part {
+            Part::First => blocks.truncate(1),
+            Part::Last => blocks = blocks.pop().into_iter().collect(),
+            Part::All => {}
+        }
+        let name = chunk.to_string();
+        let mut verdict = Verdict::Passed;
+        for block in blocks {
+            let read = self.bucket.get_block(&name, &block).await;
+            let entries: Result<Vec<Entry>, BucketError> = read.and_then(|it| it.all().collect());
+            match entries.map(|it| self.keys.first_missing(&it)) {
+                Ok(None) => {}
+                Ok(Some(missing)) => return Ok(Verdict::Missing(missing)),
+                Err(error) => verdict = Verdict::of_damage(error)?,
+            }
+        }
+        Ok(verdict)
+    }
+}
+
+/// Which of a chunk's blocks with retained records are read.
+#[derive(Clone, Copy)]
+enum Part {
+    First,
+    Last,
+    All,
 }
 
 /// Whether `chunk` may have records of `span` that arrived from `since` on.
@@ -352,34 +462,7 @@ async fn blocks_with_records(
     Ok(blocks)
 }
 
-/// The encrypted entries in the first and the last block with records that arrived from `since` on.
-async fn keys_at_ends(
-    bucket: &Bucket,
-    shard: ShardUid,
-    span: &ShardEnd,
-    since: Timestamp,
-) -> Result<Vec<KeyUse>, BucketError> {
-    let chunks = chunks_at_ends(bucket, shard, span, since).await?;
-    let mut keys = Vec::new();
-    for (chunk, is_first) in [(chunks.first(), true), (chunks.last(), false)] {
-        let Some(chunk) = chunk else { continue };
-        let blocks = blocks_with_records(bucket, chunk, since).await?;
-        let block = if is_first {
-            blocks.first()
-        } else {
-            blocks.last()
-        };
-        let Some(block) = block else { continue };
-        let entries = bucket.get_block(&chunk.to_string(), block).await?;
-        for entry in entries.all() {
-            let entry = entry?;
-            keys.extend(KeyUse::of(&entry).filter(|it| it.time >= since));
-        }
-    }
-    Ok(keys)
-}
-
-/// The first and the last chunks with such records, in order.
+/// The first and the last chunks with records that arrived from `since` on, in order.
 async fn chunks_at_ends(
     bucket: &Bucket,
     shard: ShardUid,

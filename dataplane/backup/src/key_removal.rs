@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use anabranch_domain::backup::Point;
 
+/// Stands for the keys of an earlier point that cannot be read. No key file has it, so only a full check removes it.
+const UNKNOWN_KEY: &str = "unknown";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyRemoval {
     /// Fingerprints. A key stays here until a full check has passed, or until the key is back.
@@ -19,13 +22,34 @@ impl KeyRemoval {
         self.round = round;
     }
 
+    /// The earlier keys are unknown, so any key may have been removed.
+    pub(crate) fn note_unknown_keys(&mut self) {
+        self.keys.insert(UNKNOWN_KEY.to_owned());
+    }
+
+    /// `None` if no key was removed.
+    pub(crate) fn describe_blocked(&self, reason: &str) -> Option<String> {
+        let need = describe_need(self.keys.first()?);
+        Some(format!(
+            "{need} (the search for such records cannot end, because {reason})"
+        ))
+    }
+
     /// Whether there are removed keys, and `point` has all their records. A round looks at the keys after its uploads.
     pub(crate) fn can_be_checked_with(&self, point: &Point) -> bool {
         !self.keys.is_empty() && point.name.round > self.round && point.behind.is_empty()
     }
 }
 
-/// [`still_missing_key`](crate::restore::still_missing_key) needs the fingerprint as a word of its own.
 pub(crate) fn describe_unchecked(key: &str) -> String {
-    format!("records may need the removed key {key} (the search for such records has not ended)")
+    let need = describe_need(key);
+    format!("{need} (the search for such records has not ended)")
+}
+
+/// [`still_missing_key`](crate::restore::still_missing_key) needs the fingerprint as a word of its own.
+fn describe_need(key: &str) -> String {
+    if key == UNKNOWN_KEY {
+        return "records may need a key of an unreadable restore point".to_owned();
+    }
+    format!("records may need the removed key {key}")
 }

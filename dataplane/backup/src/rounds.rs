@@ -206,7 +206,7 @@ impl Backup {
             }
             (status.loss, status.full_check) = (loss, findings.full_check);
             status.rolled_back.clone_from(&findings.rolled_back);
-            status.check_error.clone_from(&findings.check_error);
+            status.check_error = findings.check_problem();
             status
                 .collection_error
                 .clone_from(&findings.collection_error);
@@ -320,8 +320,12 @@ impl Backup {
         let Some(newest) = newest else {
             if progress.has_history {
                 match self.inherit_from_predecessor(&mut progress).await {
-                    Err(BackupError::UnknownVersion { .. }) => {}
-                    Err(error) if error.is_loss() => {}
+                    Err(error)
+                        if error.is_loss()
+                            || matches!(error, BackupError::UnknownVersion { .. }) =>
+                    {
+                        self.findings().key_removal.note_unknown_keys();
+                    }
                     inherited => inherited?,
                 }
             }
@@ -336,6 +340,8 @@ impl Backup {
         progress.round = progress.round.max(newest.round);
         // Without its spans, the next round uploads everything that no chunk has.
         progress.has_history = true;
+        // The keys of a readable point replace this.
+        self.findings().key_removal.note_unknown_keys();
         let Some(point) = self.read_last_intact(newest).await? else {
             return Ok(progress);
         };

@@ -12,7 +12,7 @@ use tracing::warn;
 use super::{Backup, Progress, lock};
 use crate::checker::Checker;
 use crate::collector::Collector;
-use crate::key_check::KeyCheck;
+use crate::key_check::{KeyCheck, Verdict};
 use crate::key_removal::KeyRemoval;
 
 /// Collections in one restore window.
@@ -139,10 +139,10 @@ impl Backup {
         let found = check
             .run(&self.bucket, checked, known.clone(), earlier)
             .await;
-        let has_passed = matches!(found, Ok(None));
+        let has_passed = matches!(found, Ok(Verdict::Passed));
         let is_current = lock(&self.key_fingerprints).as_ref() == Some(&known);
-        if is_current && let Ok(missing) = found {
-            self.findings().set_missing_key(missing);
+        if is_current && let Ok(verdict) = found {
+            self.findings().note_key_check(verdict);
         }
         has_passed
     }

@@ -1,6 +1,6 @@
-//! One request to an object store. It fails when it stalls, however long a slow or shared link takes for all of it.
+//! One request to an object store. It fails when it stalls, or when it is too slow on average. A slow link may take long.
 //!
-//! **Invariant:** a response has a bounded size and a least rate, so each request ends.
+//! **Invariant:** a response has a bounded size, and both directions have a least rate, so each request ends.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,6 +17,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a request may make no progress.
 const STALL_MAX: Duration = Duration::from_secs(20);
+/// An upload or a download may take so long in addition to the time that its [`Pace`] gives it.
+const GRACE: Duration = Duration::from_mins(10);
 /// A download shows progress each time so much has arrived. That lets 150 downloads share 1 Mbit/s.
 const PROGRESS_BYTES: usize = 16 << 10;
 /// An upload shows progress each time the connection takes so much.
@@ -30,12 +32,35 @@ const OBJECT_BYTES_MAX: usize = 1 << 30;
 /// For errors, and for responses without a length. A listing of 1,000 keys of the greatest length has half of it.
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 
+/// The least average rate of a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pace {
+    bytes_per_second: u64,
+}
+
+impl Pace {
+    /// 150 transfers of the bucket may share 1 Mbit/s.
+    pub(crate) const BUCKET: Self = Self {
+        bytes_per_second: 800,
+    };
+    /// Twelve transfers of pipes may share 1 Mbit/s. Their objects are much larger than those of the bucket.
+    pub(crate) const PIPE: Self = Self {
+        bytes_per_second: 10_000,
+    };
+
+    fn time_for(self, bytes: usize) -> Duration {
+        GRACE + Duration::from_secs(bytes as u64 / self.bytes_per_second)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TransferError {
     #[error("no response in {} s", .0.as_secs())]
     Stalled(Duration),
     #[error("the response is too slow: {bytes} bytes have arrived in {} s", STALL_MAX.as_secs())]
     TooSlow { bytes: usize },
+    #[error("the transfer is slower than {} bytes a second: check the network and the store", .0.bytes_per_second)]
+    BelowPace(Pace),
     #[error("the response is larger than {} MiB: check the endpoint, and any proxy", .bytes_max >> 20)]
     TooLarge { bytes_max: usize },
 }
@@ -65,10 +90,15 @@ impl From<Received> for HttpResponse {
     }
 }
 
-pub(crate) async fn transfer(client: &Client, request: HttpRequest) -> Result<Received, HttpError> {
+pub(crate) async fn transfer(
+    client: &Client,
+    request: HttpRequest,
+    pace: Pace,
+) -> Result<Received, HttpError> {
     let (head, body) = request.into_parts();
     let buffered = BUFFERED_BYTES_MAX.min(body.content_length() as u64);
     let limit = STALL_MAX + Duration::from_millis(buffered / DRAIN_RATE_MIN);
+    let deadline = Instant::now() + pace.time_for(body.content_length());
     let progress = Arc::new(Notify::new());
     let upload = Upload {
         body,
@@ -78,12 +108,13 @@ pub(crate) async fn transfer(client: &Client, request: HttpRequest) -> Result<Re
     let request = client.request(head.method, head.uri.to_string());
     let request = request.headers(head.headers);
     let sending = request.body(reqwest::Body::wrap(upload)).send();
-    let response = while_progressing(sending, &progress, limit).await?;
+    let response = timeout_at(deadline, while_progressing(sending, &progress, limit)).await;
+    let response = response.unwrap_or(Err(TransferError::BelowPace(pace)))?;
     let mut response = response.map_err(broken)?;
     let status = response.status();
     let headers = std::mem::take(response.headers_mut());
     let length = response.content_length().filter(|_| status.is_success());
-    let body = read_body(reqwest::Body::from(response), length).await?;
+    let body = read_body(reqwest::Body::from(response), length, pace).await?;
     Ok(Received {
         status,
         headers,
@@ -112,12 +143,14 @@ async fn while_progressing<T>(
 async fn read_body(
     mut body: impl Body<Data = Bytes, Error = reqwest::Error> + Unpin,
     length: Option<u64>,
+    pace: Pace,
 ) -> Result<Bytes, HttpError> {
     let bytes_max = length.map_or(DOCUMENT_BYTES_MAX, |_| OBJECT_BYTES_MAX);
     let too_large = TransferError::TooLarge { bytes_max };
     let capacity = usize::try_from(length.unwrap_or(0)).ok();
     let mut bytes = Vec::with_capacity(capacity.filter(|it| *it <= bytes_max).ok_or(too_large)?);
-    let mut deadline = Instant::now() + STALL_MAX;
+    let began = Instant::now();
+    let mut deadline = began + STALL_MAX;
     let mut since_progress = 0;
     loop {
         let next = std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context));
@@ -133,6 +166,9 @@ async fn read_body(
             return Err(too_large.into());
         }
         bytes.extend_from_slice(&piece);
+        if began.elapsed() > pace.time_for(bytes.len()) {
+            return Err(TransferError::BelowPace(pace).into());
+        }
         since_progress += piece.len();
         if since_progress >= PROGRESS_BYTES {
             since_progress = 0;
@@ -228,7 +264,9 @@ mod tests {
     }
 
     async fn failure(link: Link, length: Option<u64>) -> TransferError {
-        let error = read_body(link, length).await.expect_err("it fails");
+        let error = read_body(link, length, Pace::PIPE)
+            .await
+            .expect_err("it fails");
         *cause(&error).expect("a typed cause")
     }
 
@@ -255,7 +293,24 @@ mod tests {
     async fn a_large_object_arrives_with_a_hundredth_of_one_megabit_a_second() {
         const LENGTH: usize = 15_000 * 1_250;
         let link = Link::new(1_250, Duration::from_secs(1), 15_000);
-        let body = read_body(link, Some(LENGTH as u64)).await;
+        let body = read_body(link, Some(LENGTH as u64), Pace::BUCKET).await;
+        assert_eq!(body.expect("it arrives").len(), LENGTH);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_to_a_pipe_that_just_avoids_a_stall_fails_within_minutes() {
+        let began = Instant::now();
+        let link = Link::new(PROGRESS_BYTES, Duration::from_secs(19), 1_000);
+        let error = failure(link, None).await;
+        assert_eq!(error, TransferError::BelowPace(Pace::PIPE));
+        assert!(began.elapsed() < Duration::from_mins(12));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pipe_may_download_for_longer_than_the_grace_with_a_tenth_of_one_megabit_a_second() {
+        const LENGTH: usize = 2_000 * 12_500;
+        let link = Link::new(12_500, Duration::from_secs(1), 2_000);
+        let body = read_body(link, Some(LENGTH as u64), Pace::PIPE).await;
         assert_eq!(body.expect("it arrives").len(), LENGTH);
     }
 

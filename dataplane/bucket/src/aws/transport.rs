@@ -9,7 +9,7 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::shorten;
-use crate::transfer::{lasting, transfer};
+use crate::transfer::{Pace, lasting, transfer};
 
 /// The code for a signature whose time is more than 15 minutes off.
 const CLOCK_SKEW: &str = "RequestTimeTooSkewed";
@@ -92,7 +92,7 @@ pub enum Refusals {
     All,
 }
 
-/// An HTTP client whose requests fail when they stall.
+/// An HTTP client whose requests fail when they stall or trickle.
 #[derive(Clone, Debug)]
 pub struct Transport {
     client: reqwest::Client,
@@ -116,7 +116,7 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_put = request.method() == Method::PUT;
         let takes_all = self.refusals == Refusals::All;
-        let mut received = transfer(&self.client, request).await?;
+        let mut received = transfer(&self.client, request, Pace::PIPE).await?;
         let status = received.status;
         let is_refusal = match status.as_u16() {
             301 | 400 | 403 | 501 => true,

@@ -9,7 +9,7 @@ use reqwest::Client;
 
 use super::listing::Format;
 use crate::aws::Refusal;
-use crate::transfer::{lasting, transfer};
+use crate::transfer::{Pace, lasting, transfer};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CloudTransport(pub Client);
@@ -24,7 +24,7 @@ impl HttpConnector for CloudTransport {
 impl HttpService for CloudTransport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let listing = Format::of_query(request.uri().query().unwrap_or_default());
-        let mut received = transfer(&self.0, request).await?;
+        let mut received = transfer(&self.0, request, Pace::BUCKET).await?;
         let status = received.status;
         // The library repeats a request after the other errors.
         if matches!(status.as_u16(), 301 | 400..=407 | 410..=428 | 501) {

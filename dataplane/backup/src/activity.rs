@@ -1,5 +1,6 @@
 //! Tells a caller in another process whether its long call still advances.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,7 +11,16 @@ const PAUSE_MAX: Duration = Duration::from_mins(1);
 
 /// The requests to the bucket that a pod makes for the operator. One that runs counts as progress, because it fails when it stalls.
 #[derive(Debug, Default)]
-pub struct Activity(Mutex<Requests>);
+pub struct Activity(Mutex<BTreeMap<Call, Requests>>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Call {
+    /// Replays wait for each other, so they share their progress.
+    Replay,
+    Tails {
+        round: u64,
+    },
+}
 
 #[derive(Debug, Default)]
 struct Requests {
@@ -18,30 +28,61 @@ struct Requests {
     last_end: Option<Instant>,
 }
 
+impl Requests {
+    fn is_progressing(&self) -> bool {
+        self.running > 0 || self.last_end.is_some_and(|it| it.elapsed() < PAUSE_MAX)
+    }
+}
+
 impl Activity {
+    /// For a request of a replay.
     pub async fn during<T>(&self, request: impl Future<Output = T>) -> T {
-        self.lock().running += 1;
-        let _running = EndOnDrop(self);
+        let _running = self.begin(Call::Replay);
         request.await
     }
 
-    pub fn is_progressing(&self) -> bool {
-        let requests = self.lock();
-        requests.running > 0 || requests.last_end.is_some_and(|it| it.elapsed() < PAUSE_MAX)
+    pub(crate) async fn during_tail<T>(&self, round: u64, request: impl Future<Output = T>) -> T {
+        let _running = self.begin(Call::Tails { round });
+        request.await
     }
 
-    fn lock(&self) -> MutexGuard<'_, Requests> {
+    /// Whether any call advances.
+    pub fn is_progressing(&self) -> bool {
+        self.lock().values().any(Requests::is_progressing)
+    }
+
+    pub fn are_tails_progressing(&self, round: u64) -> bool {
+        let calls = self.lock();
+        let requests = calls.get(&Call::Tails { round });
+        requests.is_some_and(Requests::is_progressing)
+    }
+
+    fn begin(&self, call: Call) -> EndOnDrop<'_> {
+        let mut calls = self.lock();
+        calls.retain(|_, it| it.is_progressing());
+        calls.entry(call).or_default().running += 1;
+        EndOnDrop {
+            activity: self,
+            call,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Call, Requests>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-struct EndOnDrop<'a>(&'a Activity);
+struct EndOnDrop<'a> {
+    activity: &'a Activity,
+    call: Call,
+}
 
 impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {
-        let mut requests = self.0.lock();
-        requests.running -= 1;
-        requests.last_end = Some(Instant::now());
+        if let Some(requests) = self.activity.lock().get_mut(&self.call) {
+            requests.running -= 1;
+            requests.last_end = Some(Instant::now());
+        }
     }
 }
 
@@ -66,5 +107,17 @@ mod tests {
         assert!(activity.is_progressing());
         sleep(PAUSE_MAX).await;
         assert!(!activity.is_progressing());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_their_own_requests_are_progress_of_the_tails_of_a_round() {
+        let activity = Activity::default();
+        activity.during(async {}).await;
+        activity.during_tail(6, async {}).await;
+        assert!(activity.is_progressing() && !activity.are_tails_progressing(7));
+        sleep(PAUSE_MAX).await;
+        activity.during_tail(7, async {}).await;
+        assert!(activity.is_progressing() && activity.are_tails_progressing(7));
+        assert_eq!(activity.lock().len(), 1);
     }
 }

@@ -82,7 +82,7 @@ impl<'a> TailWriter<'a> {
             let name = round_name(TAILS, generation, round, self.pod);
             let putting = self.bucket.put(&name, bytes);
             let put = match self.activity {
-                Some(activity) => activity.during(putting).await,
+                Some(activity) => activity.during_tail(round, putting).await,
                 None => putting.await,
             };
             failure = put.err().map(|error| with_causes(&error));

@@ -19,6 +19,8 @@ use crate::{ShardTarget, messages, proto as pb};
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a call that waits for the bucket or the disk may make no progress.
 const STALL_MAX: Duration = Duration::from_mins(2);
+/// Ends a call whatever its pod reports. A link of 1 Mbit/s carries 10 GB in this time, which is the most that 80 shards put into tails.
+const CALL_MAX: Duration = Duration::from_hours(24);
 /// Between two questions for the progress of such a call.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
 
@@ -46,7 +48,7 @@ impl RemoteShards {
 
     /// A pod of an earlier release has no bucket.
     pub async fn bucket_of(&self, pod: &PodName) -> Result<PodBucket, String> {
-        let request = pb::DescribeBucketRequest {};
+        let request = pb::DescribeBucketRequest::default();
         let call = async { self.backup_client(pod)?.describe_bucket(request).await };
         match within(DESCRIBE_TIMEOUT, call).await {
             Ok(response) => Ok(PodBucket {
@@ -63,8 +65,7 @@ impl RemoteShards {
         }
     }
 
-    async fn is_progressing(&self, pod: &PodName) -> bool {
-        let request = pb::DescribeBucketRequest {};
+    async fn is_progressing(&self, pod: &PodName, request: pb::DescribeBucketRequest) -> bool {
         let call = async { self.backup_client(pod)?.describe_bucket(request).await };
         let response = within(DESCRIBE_TIMEOUT, call).await;
         response.is_ok_and(|it| it.is_progressing)
@@ -75,9 +76,12 @@ impl RemoteShards {
         pod: &PodName,
         request: &TailRequest,
     ) -> Result<TailReport, String> {
+        let own_tails = pb::DescribeBucketRequest {
+            tail_round: request.round,
+        };
         let request = request_to(request);
         let call = async { self.backup_client(pod)?.upload_tail(request).await };
-        let response = until_stalled(call, || self.is_progressing(pod)).await;
+        let response = until_stalled(call, || self.is_progressing(pod, own_tails)).await;
         let response = response.map_err(|status| describe(&status))?;
         report_from(response).map_err(|malformed| malformed.to_string())
     }
@@ -114,7 +118,9 @@ impl RemoteShards {
         let mut errors = Vec::new();
         for pod in &target.shard.replicas {
             let call = async { self.backup_client(pod)?.replay_state(request.clone()).await };
-            match outcome(until_stalled(call, || self.is_progressing(pod)).await) {
+            // A replay waits for the other replays of its pod.
+            let any_call = || self.is_progressing(pod, pb::DescribeBucketRequest::default());
+            match outcome(until_stalled(call, any_call).await) {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(format!("{pod}: {error}")),
             }
@@ -123,7 +129,7 @@ impl RemoteShards {
     }
 }
 
-/// Waits for `call` as long as its pod reports progress, however slow its link to the bucket is.
+/// Waits for `call` as long as its pod reports progress, up to [`CALL_MAX`].
 async fn until_stalled<T, F: Future<Output = bool>>(
     call: impl Future<Output = Result<Response<T>, Status>>,
     is_progressing: impl Fn() -> F,
@@ -141,6 +147,7 @@ async fn until_stalled<T, F: Future<Output = bool>>(
         biased;
         response = call => response.map(Response::into_inner),
         () = stalled => Err(Status::deadline_exceeded(format!("no progress within {STALL_MAX:?}"))),
+        () = sleep(CALL_MAX) => Err(Status::deadline_exceeded(format!("no result within {CALL_MAX:?}"))),
     }
 }
 
@@ -174,5 +181,17 @@ mod tests {
             let stalled = (Err(Code::DeadlineExceeded), progressing + STALL_MAX);
             assert_eq!(slow_call(progressing).await, stalled);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_ends_although_its_pod_always_reports_progress() {
+        let began = Instant::now();
+        let call = async {
+            sleep(CALL_MAX * 2).await;
+            Ok(Response::new(()))
+        };
+        let result = until_stalled(call, || ready(true)).await;
+        assert_eq!(result.map_err(|it| it.code()), Err(Code::DeadlineExceeded));
+        assert_eq!(began.elapsed(), CALL_MAX);
     }
 }

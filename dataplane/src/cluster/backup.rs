@@ -219,14 +219,18 @@ fn control_response(result: anyhow::Result<()>) -> Response<pb::ControlResponse>
 impl BackupService for BackupServer {
     async fn describe_bucket(
         &self,
-        _: Request<pb::DescribeBucketRequest>,
+        request: Request<pb::DescribeBucketRequest>,
     ) -> RpcResult<pb::DescribeBucketResponse> {
         // A log that cannot be loaded may have such records.
         let has_sole_copies = !self.url.is_empty()
             && (self.served.registry.has_records_only_in_bucket().await).unwrap_or(true);
         let tier = self.served.registry.tier();
+        let is_progressing = tier.is_some_and(|tier| match request.get_ref().tail_round {
+            0 => tier.backup_activity().is_progressing(),
+            round => tier.backup_activity().are_tails_progressing(round),
+        });
         Ok(Response::new(pb::DescribeBucketResponse {
-            is_progressing: tier.is_some_and(|it| it.backup_activity().is_progressing()),
+            is_progressing,
             url: self.url.clone(),
             has_sole_copies,
             key_fingerprints: self.keys.fingerprints(),

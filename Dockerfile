@@ -5,7 +5,7 @@
 
 FROM node:22-bookworm-slim AS console
 WORKDIR /ui
-COPY dataplane/console/ui .
+COPY dataplane/api/console/ui .
 RUN npm ci --no-audit --no-fund && npm run build
 
 FROM rust:1.95-bookworm AS build

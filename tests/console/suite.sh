@@ -7,6 +7,6 @@ venv=$(../tools/setup/python.sh console/requirements.txt)
 export PYTHONPATH=$PWD PYTHONDONTWRITEBYTECODE=1
 [ "${1:-}" != --pictures ] || exec "$venv/bin/python" -m console.screenshots
 ../tools/setup/console.sh >/dev/null
-(cd ../dataplane/console/ui && npm run --silent check && npm run --silent test)
+(cd ../dataplane/api/console/ui && npm run --silent check && npm run --silent test)
 [ -z "${ONLY:-}" ] || set -- -k "$ONLY" "$@"
 exec "$venv/bin/python" -m pytest -n 2 --durations 15 "$@" console

@@ -14,7 +14,7 @@ import pytest
 from harness.server import Server
 from install.conftest import BUILD_SECONDS, ROOT, SETUP, check_server, output, path_without, plain_environment, warm_start
 
-CONSOLE = ROOT / "dataplane/console"
+CONSOLE = ROOT / "dataplane/api/console"
 
 
 @pytest.fixture(scope="module")

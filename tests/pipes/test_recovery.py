@@ -1,4 +1,4 @@
-"""Pipes after silence, crashes and a failover. The simulation in `dataplane/pipes` has many more of these."""
+"""Pipes after silence, crashes and a failover. The simulation in `dataplane/pipes/engine` has many more of these."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Several processes share the shards of a pipe. The simulation in `dataplane/pipes` has many more faults."""
+"""Several processes share the shards of a pipe. The simulation in `dataplane/pipes/engine` has many more faults."""
 
 from __future__ import annotations
 

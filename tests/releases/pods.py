@@ -25,7 +25,7 @@ from releases.archive import START, FixedClock
 
 NAMESPACE = "kinesis"
 NAMES = ("pool-0", "pool-1", "pool-2")
-PROTO = Path(__file__).parents[2] / "dataplane/shard-api/proto/shard.proto"
+PROTO = Path(__file__).parents[2] / "dataplane/storage/shard-api/proto/shard.proto"
 SERVICE = "anabranch.shard.v1.ShardService"
 #: 31664f8 has other names for these calls, and the same messages.
 EARLIER_NAMES = {"Create": "Form", "Close": "Seal", "TransferLeadership": "HandOver"}

@@ -23,7 +23,7 @@ from releases.stored_server import answers, data_format, plain, stored
 
 pytestmark = needs_faketime
 
-SOURCE = Path(__file__).parents[2] / "dataplane/store-rocksdb/src/migration/mod.rs"
+SOURCE = Path(__file__).parents[2] / "dataplane/storage/store-rocksdb/src/migration/mod.rs"
 POINTS = re.findall(r'"(store-migration-[a-z-]+)"', SOURCE.read_text())
 #: Fail-points of the store, which the migration passes when it writes FORMAT and the copy.
 STORE_POINTS = (

@@ -21,7 +21,7 @@ from image import debian, oci
 
 PACKAGES = ("anabranch", "anabranch-bench", "anabranch-operator")
 #: The crate that contains the pages of the console, and their sources.
-CONSOLE, CONSOLE_SOURCES = "anabranch-console", ROOT / "dataplane/console/ui"
+CONSOLE, CONSOLE_SOURCES = "anabranch-console", ROOT / "dataplane/api/console/ui"
 TARGET = f"{platform.machine()}-unknown-linux-gnu"
 LICENCES = ("LICEN[CS]E*", "COPYING*", "NOTICE*")
 

@@ -11,26 +11,26 @@ from pathlib import Path
 
 from reference.markdown import SourceError, code, codes, document, table
 
-RENAMED = "dataplane/process/src/deprecated_metrics.rs"
+RENAMED = "dataplane/runtime/process/src/deprecated_metrics.rs"
 #: Which processes export the metrics of a source. The first prefix that matches counts.
 PROCESSES = {
-    "dataplane/backup/": "operator, standalone",
-    "dataplane/bucket/": "operator, shard pod, standalone",
-    "dataplane/catalog/": "operator, standalone",
-    "dataplane/consumers/": "operator, standalone",
-    "dataplane/gateway/": "gateway, standalone",
-    "dataplane/net/src/certificate_metrics.rs": "gateway, shard pod, standalone",
-    "dataplane/net/": "shard pod",
-    "dataplane/queues/": "operator, standalone",
-    "dataplane/shard/": "shard pod, standalone",
+    "dataplane/storage/backup/": "operator, standalone",
+    "dataplane/storage/bucket/": "operator, shard pod, standalone",
+    "dataplane/control/catalog/": "operator, standalone",
+    "dataplane/services/consumers/": "operator, standalone",
+    "dataplane/api/gateway/": "gateway, standalone",
+    "dataplane/runtime/net/src/certificate_metrics.rs": "gateway, shard pod, standalone",
+    "dataplane/runtime/net/": "shard pod",
+    "dataplane/services/queues/": "operator, standalone",
+    "dataplane/storage/shard/": "shard pod, standalone",
     "dataplane/src/cluster/pipe_metrics.rs": "worker, standalone",
     "dataplane/src/standalone/clock.rs": "shard pod, standalone",
-    "dataplane/state/": "shard pod, standalone",
+    "dataplane/services/state/": "shard pod, standalone",
     "operator/": "operator",
 }
 #: The operator adds the label `namespace` to the metrics of these sources.
 BY_NAMESPACE = (
-    "dataplane/catalog/",
+    "dataplane/control/catalog/",
     "operator/src/autoscaling/",
     "operator/src/health/",
     "operator/src/metrics.rs",

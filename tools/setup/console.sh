@@ -1,12 +1,12 @@
 #!/bin/bash
 # Print the folder with the console's npm packages; install them if they are not in the cache.
 #
-# They are for its checks and for the licences of a release. dataplane/console/build.rs installs its own.
+# They are for its checks and for the licences of a release. dataplane/api/console/build.rs installs its own.
 set -euo pipefail
 setup=$(cd "$(dirname "$0")" && pwd)
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
 node=$("$setup/node.sh" 18)
-cd "$setup/../../dataplane/console/ui"
+cd "$setup/../../dataplane/api/console/ui"
 
 modules="$cache/node/$(sha256sum package.json package-lock.json | sha256sum | cut -c1-16)"
 mkdir -p "$modules"

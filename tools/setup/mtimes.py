@@ -14,7 +14,7 @@ from pathlib import Path
 
 SOURCES = ("*.rs", "*.toml", "Cargo.lock", "*.proto", "*.pem", "*.yaml", "*.json", "*.txt", "*.hex")
 #: The build script of the console reads these.
-CONSOLE = "dataplane/console/ui"
+CONSOLE = "dataplane/api/console/ui"
 
 
 def main() -> None:

@@ -13,7 +13,7 @@ use bytes::Bytes;
 const NOW: Timestamp = Timestamp::from_millis(1_766_000_000_000);
 
 fn of_store(prefix: &str, names: &[&str]) -> Vec<Vec<u8>> {
-    let path = |name| format!("../../dataplane/store/tests/golden/{prefix}-{name}.hex");
+    let path = |name| format!("../../dataplane/storage/store/tests/golden/{prefix}-{name}.hex");
     names.iter().map(|name| golden(&path(name))).collect()
 }
 

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_schema_reads_no_file() {
-        let file = std::fs::canonicalize("../../charts/anabranch/values.schema.json");
+        let file = std::fs::canonicalize("../../../charts/anabranch/values.schema.json");
         let url = format!("file://{}", file.expect("a schema").display());
         let schema = serde_json::json!({ "not": { "$ref": url } });
         let error = JsonSchema::compile(&schema.to_string()).expect_err("refused");

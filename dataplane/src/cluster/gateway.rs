@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_access::Caller;
 use anabranch_catalog::{Catalog, HandoverCatalog};
 use anabranch_catalog_kube::{
     BucketStates, CatalogConfig, CatalogObjects, ChannelPipes, Client, KubernetesCatalog,
@@ -10,7 +11,6 @@ use anabranch_catalog_kube::{
 };
 use anabranch_channels::Channels;
 use anabranch_console::TokenReviewer;
-use anabranch_domain::access::Caller;
 use anabranch_gateway::{
     BodyBudget, Gateway, Metrics, PutAdmission, ResponseBudget, Services, Subscriptions,
     reseal_pipe_state, store_positions,

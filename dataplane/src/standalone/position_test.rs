@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_gateway::{Client, OperationOutput, dispatch};
 use anabranch_process::{SystemClock, SystemEntropy};
 use anabranch_shard::StoreMetrics;

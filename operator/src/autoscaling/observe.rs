@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::autoscale::Reading;
+use anabranch_autoscale::Reading;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use anabranch_process::Clock;

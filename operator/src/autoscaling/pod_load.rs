@@ -5,7 +5,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use anabranch_domain::autoscale::Reading;
+use anabranch_autoscale::Reading;
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_shard_api::load_reports::PodReports;

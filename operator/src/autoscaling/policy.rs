@@ -1,10 +1,10 @@
 //! The autoscaling settings of a `DataStream` object. Pure.
 
+use anabranch_autoscale::WriteLimits;
 use anabranch_catalog::autoscaler::ScalingSettings;
 use anabranch_crds::DataStream;
 use anabranch_crds::condition::{ConditionType, holds};
 use anabranch_crds::quantity::Rate;
-use anabranch_domain::autoscale::WriteLimits;
 
 /// The write limits of one shard.
 pub(super) fn limits(object: &DataStream) -> WriteLimits {

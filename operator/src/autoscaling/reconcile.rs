@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anabranch_autoscale::{Overloaded, Policy, Sketches, WriteLimits};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog::autoscaler::{
     ConsumerLags, Observation, PersistSchedule, ScalingAction, ScalingTarget, StreamAutoscaler,
@@ -13,7 +14,6 @@ use anabranch_catalog::autoscaler::{
 use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
 use anabranch_crds::DataStream;
 use anabranch_crds::data_stream::AutoscalingStatus;
-use anabranch_domain::autoscale::{Overloaded, Policy, Sketches, WriteLimits};
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{ShardId, StreamUid, Timestamp};
 use anabranch_process::Clock;

@@ -1,11 +1,11 @@
 //! The conditions and `status.autoscaling` of a stream. Pure.
 
+use anabranch_autoscale::{Limit, Plan};
 use anabranch_catalog::autoscaler::{DRY_RUN, ScalingAction, ScalingDecision};
 use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::data_stream::AutoscalingStatus;
 use anabranch_crds::schedule::ScheduleState;
-use anabranch_domain::autoscale::{Limit, Plan};
 use anabranch_domain::{PodName, Timestamp};
 
 use super::pod_load::NoReports;

@@ -1,10 +1,10 @@
 //! The status of a `Queue`. Pure.
 
+use anabranch_access::ResourcePolicy;
 use anabranch_catalog_kube::QueueStanding;
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason, record};
 use anabranch_crds::queue::{QueueLimits, QueuePhase};
 use anabranch_crds::{Queue, QueueStatus, Time};
-use anabranch_domain::access::ResourcePolicy;
 use anabranch_domain::catalog::Account;
 use anabranch_queues::{Backlog, IN_FLIGHT_MAX, QueueError, STATE_BYTES_MAX};
 

@@ -1,6 +1,6 @@
 //! What the autoscaler's rule does to streams over hours and days, second by second, beside the rules of others.
 //!
-//! Runs the product's own decision ([`anabranch_domain::autoscale`]), load meter and load sketch; simulated are keys,
+//! Runs the product's own decision ([`anabranch_autoscale`]), load meter and load sketch; simulated are keys,
 //! producers, a consumer, scrapes and the time that a reshard takes. Writes figures as JSON; `page.py` makes them readable.
 //! The same arguments give the same bytes.
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_access::Caller;
 use anabranch_catalog::Catalog;
-use anabranch_domain::access::Caller;
 use anabranch_domain::{PodName, SequenceNumber, ShardId, StreamArn};
 use anabranch_gateway::{
     CallRates, Invocation, Metrics, OperationOutput, Services, Subscriptions, dispatch,

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_access::Caller;
 use anabranch_catalog::pipes::{ChannelStore, PipeCatalogError};
 use anabranch_domain::Timestamp;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Account, Stream, StreamMode, StreamStatus};
 use anabranch_wire::shapes::{CreateChannelInput, UpdateChannelInput};
 use anabranch_wire::{ApiError, ErrorKind};

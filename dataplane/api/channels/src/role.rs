@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use anabranch_access::{Caller, UserArn};
 use anabranch_crds::pipe::{S3Location, SecretKey, TargetTls};
-use anabranch_domain::access::{Caller, UserArn};
 use anabranch_domain::catalog::Account;
 use anabranch_wire::{ApiError, ErrorKind};
 
@@ -127,7 +127,7 @@ impl Role {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::access::Permissions;
+    use anabranch_access::Permissions;
 
     use super::*;
 

@@ -16,7 +16,7 @@ mod session;
 
 use std::sync::Arc;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_gateway::Gateway;
 use axum::response::Redirect;
 use axum::routing::{get, post};

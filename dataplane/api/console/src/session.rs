@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_gateway::{AuditedCall, SessionId};
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::sigv4::SecretKey;

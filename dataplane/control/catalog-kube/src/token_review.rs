@@ -11,8 +11,8 @@
 //! | `datastreams/records` | `create` | to put records |
 //! | `pipes` | `update`, `patch` | to pause, move and unblock pipes |
 
+use anabranch_access::{Caller, Permissions, Rule};
 use anabranch_domain::AccountId;
-use anabranch_domain::access::{Caller, Permissions, Rule};
 use futures_util::future::BoxFuture;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{
@@ -150,7 +150,7 @@ fn permission(resource: &str, actions: &[&str], names: &[String]) -> Option<Rule
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::access::{Owner, Policies, Resource, StreamPart, decide};
+    use anabranch_access::{Owner, Policies, Resource, StreamPart, decide};
 
     use super::*;
 

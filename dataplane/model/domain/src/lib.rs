@@ -24,7 +24,6 @@
 //! | Which streams exist, and which changes are allowed? | [`catalog`] |
 //! | Which shards are parents, children or neighbours? | [`lineage`] |
 //! | What is the next step of a split or merge? | [`reshard`] |
-//! | How many shards should a stream have, with which boundaries? | [`autoscale`] |
 //! | How much load does a shard have now? | [`load_meter`] |
 //! | How is a shard's traffic distributed over its hash keys? | [`load_sketch`] |
 //! | How much traffic did a shard have in the last days? | [`load_history`] |
@@ -33,12 +32,9 @@
 //! | What goes to the bucket, and what leaves a volume? | [`tiering`] |
 //! | What does a restore point contain, and what may leave the bucket? | [`backup`] |
 //! | Does a shard accept writes, and may one of its pods stop? | [`health`] |
-//! | Who may perform an action? | [`access`] |
 //! | Do all pods understand a stored kind or a message? | [`feature_level`] |
 //! | Which sequence number does a record get? | [`sequence_number`], [`shard_state`] |
 
-pub mod access;
-pub mod autoscale;
 pub mod backup;
 pub mod catalog;
 mod error_text;

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anabranch_access::Caller;
 use anabranch_domain::Timestamp;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::Change;
 use anabranch_gateway::{Client, OperationOutput, dispatch};
 use anabranch_process::{Clock, Entropy};

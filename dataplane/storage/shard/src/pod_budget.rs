@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use anabranch_autoscale::Overloaded;
 use anabranch_domain::Record;
-use anabranch_domain::autoscale::Overloaded;
 use anabranch_domain::shard_state::{BytesByAge, RecentCalls, RetryWindow};
 use anabranch_process::{Admission, Overload};
 use anabranch_shard_api::{Append, ReadLimits, ServerProblem};

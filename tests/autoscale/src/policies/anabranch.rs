@@ -1,6 +1,6 @@
 //! Ours: the product's own meter and decision, as the operator connects them. Reports are scraped every five seconds.
 
-use anabranch_domain::autoscale::{
+use anabranch_autoscale::{
     Headroom, History, Policy, Reading, ScheduledMinimum, ShardLoad, StreamLoads, WriteLimits,
     decide, shards_to_sketch,
 };

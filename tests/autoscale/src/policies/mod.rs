@@ -19,7 +19,7 @@ const DELAY_SECS: usize = 2;
 /// One rule.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rule {
-    /// `anabranch_domain::autoscale`.
+    /// `anabranch_autoscale`.
     Anabranch,
     /// The same in an earlier release.
     Released,

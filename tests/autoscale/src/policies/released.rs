@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use anabranch_domain::autoscale::{SplitRequest, split_points};
+use anabranch_autoscale::{SplitRequest, split_points};
 use anabranch_domain::{HashKey, HashKeyRange, ShardId};
 
 use super::{DELAY_SECS, SCRAPE_SECS};

@@ -2,9 +2,9 @@
 
 use std::time::SystemTime;
 
+use anabranch_access::{ActionPattern, ResourcePattern, ResourcePolicy};
 use anabranch_client::Position;
 use anabranch_client::command::units::{parse_bytes, parse_duration};
-use anabranch_domain::access::{ActionPattern, ResourcePattern, ResourcePolicy};
 use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_domain::{ConsumerArn, HashKey, SequenceNumber, ShardId, StreamArn, Timestamp};
 use anabranch_fuzz::fuzz;

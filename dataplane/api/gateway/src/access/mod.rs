@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! request ─► Declaration { actions, targets, audit } ─► Access::admit ─► Admitted::finish(result) ─► Authorized<output>
-//!                                                          └─► anabranch_domain::access::decide
+//!                                                          └─► anabranch_access::decide
 //! ```
 //!
 //! **Invariants:**
@@ -17,10 +17,8 @@ mod target;
 
 use std::sync::Arc;
 
+use anabranch_access::{Caller, Owner, Policies, RelatedPolicy, Resource, ResourcePolicy, decide};
 use anabranch_domain::StreamName;
-use anabranch_domain::access::{
-    Caller, Owner, Policies, RelatedPolicy, Resource, ResourcePolicy, decide,
-};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use tracing::error;

@@ -4,8 +4,8 @@
 //! an ARN and the leading zeros of a consumer's time. A malformed name stands for all resources of its kind, so only a
 //! caller who may know that it does not exist gets that error.
 
+use anabranch_access::{Owner, Resource, StreamPart};
 use anabranch_channels::Channel;
-use anabranch_domain::access::{Owner, Resource, StreamPart};
 use anabranch_domain::catalog::{Consumer, Queue, Stream};
 use anabranch_domain::{ConsumerArn, StreamArn};
 

@@ -1,7 +1,7 @@
 //! `GetCallerIdentity` of STS:
 //! <https://docs.aws.amazon.com/STS/latest/APIReference/API_GetCallerIdentity.html>. It needs no permission.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::protocol::Response;
 use anabranch_wire::service::ServiceCall;
 

@@ -6,7 +6,7 @@ mod compression;
 mod identity;
 mod tables;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::cloudwatch::PutMetricData;
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::protocol::Response;

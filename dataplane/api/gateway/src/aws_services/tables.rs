@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use anabranch_access::Caller;
 use anabranch_catalog::InternalStream;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::names::TABLES_STREAM;

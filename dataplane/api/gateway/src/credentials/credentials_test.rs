@@ -1,6 +1,6 @@
 //! Valid credentials files, and the error messages for invalid ones.
 
-use anabranch_domain::access::{Policies, Resource, decide};
+use anabranch_access::{Policies, Resource, decide};
 use proptest::prelude::*;
 
 use crate::credentials::*;

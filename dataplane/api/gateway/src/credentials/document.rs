@@ -1,8 +1,8 @@
 //! The YAML format of a credentials file. Values are validated while parsing, because only the parser knows their line.
 //! No type here implements `Debug`, because they contain secrets.
 
+use anabranch_access::Rule;
 use anabranch_domain::AccountId;
-use anabranch_domain::access::Rule;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};

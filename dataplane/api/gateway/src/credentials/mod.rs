@@ -18,10 +18,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anabranch_access::{Caller, InvalidUserArn, Permissions, narrowed_rules, without_partition};
 use anabranch_domain::AccountId;
-use anabranch_domain::access::{
-    Caller, InvalidUserArn, Permissions, narrowed_rules, without_partition,
-};
 use anabranch_net::{Source, WatchedFile};
 use anabranch_user_files::{Yaml, read_text};
 use anabranch_wire::sigv4::SecretKey;

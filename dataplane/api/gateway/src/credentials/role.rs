@@ -1,6 +1,6 @@
 //! A role: permissions for the pods of some service accounts.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use serde::Deserialize;
 
 /// The service accounts of a namespace that may assume a role: `shop/producer`, or `shop/*` for all.

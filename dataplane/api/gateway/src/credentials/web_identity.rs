@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use anabranch_access::Caller;
 use anabranch_domain::Timestamp;
-use anabranch_domain::access::Caller;
 use anabranch_process::Entropy;
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::sigv4::SecretKey;

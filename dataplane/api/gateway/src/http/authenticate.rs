@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::{AccountId, Region, Timestamp};
 use anabranch_wire::service::Service;
 use anabranch_wire::sigv4::{

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_process::Overload;
 use anabranch_wire::constraint::Bounds;
 use anabranch_wire::protocol::{self, Head};

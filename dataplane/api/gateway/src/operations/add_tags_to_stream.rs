@@ -1,6 +1,6 @@
 //! `AddTagsToStream`: adds or replaces tags of a stream.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{AddTags, Resource};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::AddTagsToStreamInput;

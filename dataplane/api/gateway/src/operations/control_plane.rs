@@ -1,6 +1,6 @@
 //! Control-plane operations: runs the operation of a typed request and encodes its output. One line per operation.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::{ApiError, Codec, Request, encode};
 use bytes::Bytes;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{
     CreateQueue, DeadLetters, QueueAttributes, QueueStart, StreamMode,
 };

@@ -1,6 +1,6 @@
 //! `CreateStream`: creates a provisioned or on-demand stream.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{ChangeError, CreateStream, RecordDistribution, StreamMode};
 use anabranch_domain::names::INTERNAL_PREFIX;
 use anabranch_domain::quota::{OPEN_SHARDS_MAX, cap_shards};

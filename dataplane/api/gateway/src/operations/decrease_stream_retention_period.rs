@@ -1,6 +1,6 @@
 //! `DecreaseStreamRetentionPeriod`: decreases the retention period of a stream.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::DecreaseRetention;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::DecreaseStreamRetentionPeriodInput;

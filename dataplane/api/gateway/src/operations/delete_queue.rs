@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::DeleteQueue;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::DeleteQueueInput;

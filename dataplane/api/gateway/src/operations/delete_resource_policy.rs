@@ -1,6 +1,6 @@
 //! `DeleteResourcePolicy`: deletes the resource policy of a stream, consumer or queue.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::DeleteResourcePolicy;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::DeleteResourcePolicyInput;

@@ -1,6 +1,6 @@
 //! `DeleteStream`: deletes a stream with its records and, on request, its consumers.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::DeleteStream;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::DeleteStreamInput;

@@ -1,6 +1,6 @@
 //! `DeregisterStreamConsumer`: deregisters an enhanced fan-out consumer.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::DeregisterConsumer;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::DeregisterStreamConsumerInput;

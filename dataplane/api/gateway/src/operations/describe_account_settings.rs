@@ -1,6 +1,6 @@
 //! `DescribeAccountSettings`: returns the billing commitment of the account.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{DescribeAccountSettingsInput, DescribeAccountSettingsOutput};
 

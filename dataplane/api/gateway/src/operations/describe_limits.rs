@@ -1,7 +1,7 @@
 //! `DescribeLimits`: returns the limits of the account and their usage.
 
+use anabranch_access::Caller;
 use anabranch_channels::CHANNELS_PER_STREAM;
-use anabranch_domain::access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{DescribeLimitsInput, DescribeLimitsOutput};
 

@@ -1,6 +1,6 @@
 //! `DescribeQueue`: returns the settings and status of a queue.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{DescribeQueueInput, DescribeQueueOutput};
 

@@ -1,7 +1,7 @@
 //! `DescribeStream`: describes a stream and up to 100 of its shards.
 
+use anabranch_access::Caller;
 use anabranch_domain::ShardId;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Account, Stream};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{DescribeStreamInput, DescribeStreamOutput, StreamDescription};

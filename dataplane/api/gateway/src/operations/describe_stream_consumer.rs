@@ -1,6 +1,6 @@
 //! `DescribeStreamConsumer`: describes a registered consumer.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{
     ConsumerDescription, DescribeStreamConsumerInput, DescribeStreamConsumerOutput,

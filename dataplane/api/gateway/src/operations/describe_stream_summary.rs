@@ -1,6 +1,6 @@
 //! `DescribeStreamSummary`: describes a stream without its shards.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{Account, Stream};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{

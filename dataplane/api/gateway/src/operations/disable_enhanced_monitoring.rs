@@ -1,6 +1,6 @@
 //! `DisableEnhancedMonitoring`: disables shard-level metrics.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::DisableEnhancedMonitoring;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{DisableEnhancedMonitoringInput, EnhancedMonitoringOutput};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_status::misrouted::Producer;
 use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;

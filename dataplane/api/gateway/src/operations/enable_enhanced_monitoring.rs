@@ -1,6 +1,6 @@
 //! `EnableEnhancedMonitoring`: enables shard-level metrics.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::EnableEnhancedMonitoring;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{EnableEnhancedMonitoringInput, EnhancedMonitoringOutput};

@@ -1,6 +1,6 @@
 //! `GetResourcePolicy`: returns the resource policy of a stream, consumer or queue.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{GetResourcePolicyInput, GetResourcePolicyOutput};
 

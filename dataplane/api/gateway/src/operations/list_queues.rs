@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use anabranch_access::Caller;
 use anabranch_domain::StreamName;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Queue, Snapshot, Stream};
 use anabranch_queues::QueueError;
 use anabranch_wire::ApiError;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::lineage::ShardFilter;
 use anabranch_domain::{ShardId, StreamUid, Timestamp};

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{Account, Snapshot, Stream};
 use anabranch_wire::ApiError;
 use anabranch_wire::opaque_token::TokenKind;

@@ -1,6 +1,6 @@
 //! `ListTagsForResource`: lists all tags of a stream, consumer or queue.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{ListTagsForResourceInput, ListTagsForResourceOutput};
 

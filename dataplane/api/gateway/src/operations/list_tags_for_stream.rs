@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::Stream;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{ListTagsForStreamInput, ListTagsForStreamOutput};

@@ -1,7 +1,7 @@
 //! `MergeShards`: merges two adjacent shards.
 
+use anabranch_access::Caller;
 use anabranch_domain::ShardId;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::MergeShards;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::MergeShardsInput;

@@ -1,6 +1,6 @@
 //! `PutResourcePolicy`: sets the resource policy of a stream, consumer or queue.
 
-use anabranch_domain::access::{Caller, InvalidPolicy, ResourcePolicy};
+use anabranch_access::{Caller, InvalidPolicy, ResourcePolicy};
 use anabranch_domain::catalog::PutResourcePolicy;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::PutResourcePolicyInput;

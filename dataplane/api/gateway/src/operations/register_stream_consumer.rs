@@ -1,7 +1,7 @@
 //! `RegisterStreamConsumer`: registers an enhanced fan-out consumer.
 
+use anabranch_access::Caller;
 use anabranch_domain::ConsumerName;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{ConsumerStatus, RegisterConsumer};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{RegisterStreamConsumerInput, RegisterStreamConsumerOutput};

@@ -1,6 +1,6 @@
 //! `RemoveTagsFromStream`: removes tags from a stream.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{RemoveTags, Resource};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::RemoveTagsFromStreamInput;

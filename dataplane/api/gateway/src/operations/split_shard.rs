@@ -1,6 +1,6 @@
 //! `SplitShard`: splits a shard into two.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{Account, SplitShard, Stream};
 use anabranch_domain::{HashKey, ShardId};
 use anabranch_wire::ApiError;

@@ -1,7 +1,7 @@
 //! `StartStreamEncryption`: starts encrypting new records, or changes the key.
 
+use anabranch_access::Caller;
 use anabranch_domain::KeyId;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::StartStreamEncryption;
 use anabranch_wire::shapes::StartStreamEncryptionInput;
 use anabranch_wire::{ApiError, ErrorKind};

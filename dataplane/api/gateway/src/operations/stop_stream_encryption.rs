@@ -1,6 +1,6 @@
 //! `StopStreamEncryption`: stops encrypting new records. Encrypted records stay readable.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{StopStreamEncryption, Stream, StreamStatus};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::StopStreamEncryptionInput;

@@ -1,6 +1,6 @@
 //! `TagResource`: adds or replaces tags of a stream, consumer or queue.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::AddTags;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::TagResourceInput;

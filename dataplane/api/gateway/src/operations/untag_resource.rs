@@ -1,6 +1,6 @@
 //! `UntagResource`: removes tags from a stream, consumer or queue.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::RemoveTags;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::UntagResourceInput;

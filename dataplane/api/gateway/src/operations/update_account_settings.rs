@@ -1,6 +1,6 @@
 //! `UpdateAccountSettings`: starts or ends the billing commitment of the account.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::UpdateAccountSettings;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{UpdateAccountSettingsInput, UpdateAccountSettingsOutput};

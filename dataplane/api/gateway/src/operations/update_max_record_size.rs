@@ -1,6 +1,6 @@
 //! `UpdateMaxRecordSize`: sets the maximum record size of a stream.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::UpdateMaxRecordSize;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::UpdateMaxRecordSizeInput;

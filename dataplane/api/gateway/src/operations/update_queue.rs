@@ -1,6 +1,6 @@
 //! `UpdateQueue`: changes the attributes that the request contains. Records in flight keep their timeout.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::UpdateQueue;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{QueueDescription, UpdateQueueInput, UpdateQueueOutput};

@@ -1,6 +1,6 @@
 //! `UpdateShardCount`: scales a stream to a number of equally sized shards.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::UpdateShardCount;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{UpdateShardCountInput, UpdateShardCountOutput};

@@ -1,6 +1,6 @@
 //! `UpdateStreamMode`: switches a stream between provisioned and on-demand mode.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{StreamMode, UpdateStreamMode};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::UpdateStreamModeInput;

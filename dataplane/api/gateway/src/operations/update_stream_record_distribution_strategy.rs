@@ -1,6 +1,6 @@
 //! `UpdateStreamRecordDistributionStrategy`: sets how the shard of a record is chosen.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::UpdateStreamRecordDistribution;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::UpdateStreamRecordDistributionStrategyInput;

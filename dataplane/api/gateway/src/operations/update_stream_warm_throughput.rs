@@ -1,6 +1,6 @@
 //! `UpdateStreamWarmThroughput`: sets the throughput for which an on-demand stream keeps shards.
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{ChangeError, ScaleStream, Stream, UpdateStreamWarmThroughput};
 use anabranch_wire::shapes::{UpdateStreamWarmThroughputInput, UpdateStreamWarmThroughputOutput};
 use anabranch_wire::{ApiError, ErrorKind};

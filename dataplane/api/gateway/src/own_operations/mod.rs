@@ -12,7 +12,7 @@ mod status;
 
 use std::sync::Arc;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_status::SearchInput;
 use anabranch_wire::dynamodb::TableOperation;

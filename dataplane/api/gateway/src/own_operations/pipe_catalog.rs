@@ -3,11 +3,11 @@
 //! Invariant: only the admin key reaches them. They are no [`super::OwnOperation`], so no permission grants them, and the
 //! console cannot call them.
 
+use anabranch_access::Caller;
 use anabranch_catalog::pipes::api::{
     ApplyPipesInput, ApplyPipesOutput, DeletePipeInput, GetPipesOutput,
 };
 use anabranch_catalog::pipes::{PipeCatalog, PipeCatalogError};
-use anabranch_domain::access::Caller;
 use anabranch_wire::{ApiError, ErrorKind};
 use bytes::Bytes;
 

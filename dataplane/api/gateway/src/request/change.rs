@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::access::Caller;
+use anabranch_access::Caller;
 use anabranch_domain::catalog::{Change, Snapshot, StreamStatus};
 use anabranch_domain::{StreamName, StreamUid};
 use anabranch_wire::ApiError;

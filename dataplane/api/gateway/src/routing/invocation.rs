@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use anabranch_access::Caller;
 use anabranch_domain::HashKey;
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{RecordDistribution, Stream};
 use anabranch_domain::shard_state::{CallId, CallRun};
 use anabranch_shard_api::CallAttempt;

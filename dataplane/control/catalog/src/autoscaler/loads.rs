@@ -1,7 +1,7 @@
 //! Combines the shards of a stream with their readings.
 
+use anabranch_autoscale::{Headroom, Policy, Reading, ShardLoad, StreamLoads, WriteLimits};
 use anabranch_domain::Timestamp;
-use anabranch_domain::autoscale::{Headroom, Policy, Reading, ShardLoad, StreamLoads, WriteLimits};
 use anabranch_domain::catalog::{Shard, Snapshot, Stream, StreamStatus};
 use anabranch_domain::load_meter::RATE_WINDOW;
 use anabranch_domain::quota::{

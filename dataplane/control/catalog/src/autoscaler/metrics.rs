@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_domain::autoscale::Plan;
+use anabranch_autoscale::Plan;
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 /// Metrics with a `stream` label. The series of a stream end when it is deleted or not scaled any more.

@@ -5,7 +5,7 @@
 //!                        └► autoscale::decide, in the domain
 //! ```
 //!
-//! All rules are in `anabranch_domain::autoscale`. [`StreamAutoscaler`] handles one stream and has two callers:
+//! All rules are in `anabranch_autoscale`. [`StreamAutoscaler`] handles one stream and has two callers:
 //! [`Autoscaler`] in a standalone server, and the operator in a cluster.
 
 mod consumer_lags;

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use anabranch_autoscale::{
+    self, Policy, RatePolicy, RateUnit, ScheduledMinimum, Strategy, WriteLimits,
+};
 use anabranch_crds::Time;
 use anabranch_crds::data_stream::{
     Autoscaling, AutoscalingStrategy, HotKeyPolicy, ScalingPolicyKind, ScalingRules, SelectPolicy,
 };
 use anabranch_crds::schedule::{Schedule, ScheduleState};
 use anabranch_domain::Timestamp;
-use anabranch_domain::autoscale::{
-    self, Policy, RatePolicy, RateUnit, ScheduledMinimum, Strategy, WriteLimits,
-};
 use anabranch_domain::catalog::{Stream, StreamMode};
 
 use super::loads::{on_demand_policy, warm_shards};

@@ -1,8 +1,8 @@
 //! What the autoscaler saw and decided for a stream, for users.
 
+use anabranch_autoscale::is_autoscaler_reason;
 use anabranch_crds::schedule::ScheduleState;
 use anabranch_domain::Timestamp;
-use anabranch_domain::autoscale::is_autoscaler_reason;
 use anabranch_domain::catalog::Stream;
 
 use super::{ScalingAction, ScalingDecision, ScalingTarget};

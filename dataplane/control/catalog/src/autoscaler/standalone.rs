@@ -7,8 +7,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_autoscale::{Overloaded, PersistedHistory, Plan, Reading, WriteLimits};
 use anabranch_crds::DesiredStream;
-use anabranch_domain::autoscale::{Overloaded, PersistedHistory, Plan, Reading, WriteLimits};
 use anabranch_domain::catalog::{SetShardBoundaries, Shard, Snapshot, Stream};
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::{HashKey, StreamUid, Timestamp};

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use anabranch_domain::autoscale::{
+use anabranch_autoscale::{
     Headroom, History, Overloaded, PersistedHistory, Plan, Policy, Reading, Sketches, StreamLoads,
     WriteLimits, decide, next_merge_at, shards_to_sketch,
 };

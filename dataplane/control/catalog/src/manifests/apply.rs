@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use anabranch_access::{InvalidPolicy, ResourcePolicy};
 use anabranch_crds::DesiredStream;
-use anabranch_domain::access::{InvalidPolicy, ResourcePolicy};
 use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus, Tags, check_tag};
 use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
 use anabranch_process::Entropy;

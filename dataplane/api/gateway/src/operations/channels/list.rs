@@ -1,7 +1,7 @@
 //! `ListChannels`: lists the channels of the account or of some streams in pages, ordered by name.
 
+use anabranch_access::Caller;
 use anabranch_channels::{Channel, Channels};
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_wire::ApiError;
 use anabranch_wire::opaque_token::TokenKind;

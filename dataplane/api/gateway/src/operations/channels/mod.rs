@@ -7,8 +7,8 @@ mod list;
 mod status;
 mod tags;
 
+use anabranch_access::Caller;
 use anabranch_channels::{Channel, ChannelStatus, Channels, NewChannel, not_found};
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_wire::shapes::{
     ChannelDescription, CreateChannelInput, CreateChannelOutput, DescribeChannelOutput,

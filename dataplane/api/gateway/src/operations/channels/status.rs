@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use anabranch_access::Caller;
 use anabranch_channels::{Channel, ChannelStatus, Observed};
-use anabranch_domain::access::Caller;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_status::shapes::Level;
 use anabranch_wire::ApiError;

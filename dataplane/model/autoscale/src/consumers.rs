@@ -1,0 +1,103 @@
+//! What was observed of a stream's consumers: how much they read of one shard, and whether their lag grows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::shard_history::ShardHistory;
+use super::window_max::WindowMax;
+use anabranch_domain::Timestamp;
+
+/// Merges respect the capacity of a consumer for this long. It may have become faster since.
+const CAPACITY_KEPT: Duration = Duration::from_hours(24);
+/// After a split that did not help, consumers must keep up for this long before they cause another.
+const NO_HELP_KEPT: Duration = Duration::from_hours(1);
+/// A consumer that reads less of a child than this fraction of what it read of the parent is not limited per shard.
+const HELPED_FROM: f64 = 0.7;
+/// A lag grows if it is higher than at any time within this one. The lag of a consumer rises between its checkpoints.
+const LAG_WINDOW: Duration = Duration::from_mins(5);
+/// A smaller lag is ordinary.
+const LAG_MIN: Duration = Duration::from_secs(10);
+
+/// The result of the last split of a shard with a slow consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "camelCase")]
+pub(super) enum ConsumerLimit {
+    /// The consumer keeps up with this many thousandths of a shard's write limit.
+    PerShard { thousandths: u32, at: Timestamp },
+    /// The consumer fell behind in the children too, and read no more than before. `at` is when it was last behind.
+    Total { at: Timestamp },
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Consumers {
+    pub(super) limit: Option<ConsumerLimit>,
+    /// The lags in seconds, by consumer.
+    lags: BTreeMap<String, WindowMax>,
+    /// A consumer whose last lag was its highest.
+    pub(super) lagging: Option<String>,
+}
+
+impl Consumers {
+    pub(super) fn observe_lags(
+        &mut self,
+        lags: impl IntoIterator<Item = (String, Duration)>,
+        now: Timestamp,
+    ) {
+        let (mut before, start) = (std::mem::take(&mut self.lags), now.minus(LAG_WINDOW));
+        self.lagging = None;
+        for (consumer, lag) in lags {
+            let mut series = before.remove(&consumer).unwrap_or_default();
+            if lag >= LAG_MIN && lag.as_secs_f64() > series.since(start) {
+                self.lagging = Some(consumer.clone());
+            }
+            series.add(lag.as_secs_f64(), now, start);
+            self.lags.insert(consumer, series);
+        }
+    }
+
+    /// A shard in which a consumer read `capacity` was split.
+    pub(super) fn observe_split(&mut self, capacity: f64, now: Timestamp) {
+        if self.are_helped_by_splits() {
+            self.limit = Some(ConsumerLimit::PerShard {
+                thousandths: super::loads::shards_for(capacity * 1_000.0),
+                at: now,
+            });
+        }
+    }
+
+    pub(super) fn observe<'a>(
+        &mut self,
+        shards: impl Iterator<Item = &'a ShardHistory>,
+        now: Timestamp,
+    ) {
+        for shard in shards {
+            let Some(capacity) = shard.read_capacity() else {
+                continue;
+            };
+            let is_lower = |before: f64| capacity < HELPED_FROM * before;
+            if !self.are_helped_by_splits() || shard.parent_read_capacity.is_some_and(is_lower) {
+                self.limit = Some(ConsumerLimit::Total { at: now });
+            }
+        }
+        self.limit = self.limit.filter(|limit| match *limit {
+            ConsumerLimit::PerShard { at, .. } => now.saturating_since(at) <= CAPACITY_KEPT,
+            ConsumerLimit::Total { at } => now.saturating_since(at) <= NO_HELP_KEPT,
+        });
+    }
+
+    pub(super) fn are_helped_by_splits(&self) -> bool {
+        !matches!(self.limit, Some(ConsumerLimit::Total { .. }))
+    }
+
+    /// The write load of a shard that all consumers keep up with, as a fraction of its limit.
+    pub(super) fn capacity(&self) -> f64 {
+        match self.limit {
+            Some(ConsumerLimit::PerShard { thousandths, .. }) => {
+                (f64::from(thousandths) / 1_000.0).min(1.0)
+            }
+            _ => 1.0,
+        }
+    }
+}
